@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use domain::events::DroneUpdate;
 use domain::geo::Point;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use trace::Context;
 
@@ -55,7 +55,7 @@ impl Inbox {
         if id.is_empty() || id.len() > ID_MAX_BYTES {
             return;
         }
-        let mut notifications = locked(&self.notifications);
+        let mut notifications = self.notifications.lock();
         if notifications.orders.len() < NOTIFICATIONS_MAX
             && notifications.orders.insert(id.to_owned())
             && !self.defers_orders.load(Ordering::Relaxed)
@@ -67,7 +67,7 @@ impl Inbox {
 
     /// Notes a drone's update if it shows the first movement for its order, or its arrival.
     pub(crate) fn moved(&self, update: &DroneUpdate, arrive_eps_km: f64) {
-        let news = locked(&self.watches).get(&update.drone_id).is_some_and(|watch| {
+        let news = self.watches.lock().get(&update.drone_id).is_some_and(|watch| {
             update.current_delivery.as_deref() == Some(watch.delivery_id.as_str())
                 && (watch.from.is_some_and(|from| from != update.pos)
                     || update.pos.distance_km(watch.target) <= arrive_eps_km)
@@ -75,7 +75,7 @@ impl Inbox {
         if !news {
             return;
         }
-        let mut notifications = locked(&self.notifications);
+        let mut notifications = self.notifications.lock();
         if notifications.drones.len() < NOTIFICATIONS_MAX && notifications.drones.insert(update.drone_id.clone()) {
             let context = trace::with_current(|scope| scope.context.clone());
             if let Some(context) = context.filter(|context| context.span.is_some()) {
@@ -89,12 +89,12 @@ impl Inbox {
     /// Takes what has come in.
     #[must_use]
     pub(crate) fn take(&self) -> Notifications {
-        std::mem::take(&mut *locked(&self.notifications))
+        std::mem::take(&mut *self.notifications.lock())
     }
 
     /// Sets which drone updates become notifications from now on.
     pub(crate) fn watch(&self, watches: HashMap<String, Watch>) {
-        *locked(&self.watches) = watches;
+        *self.watches.lock() = watches;
     }
 
     /// Sets whether new orders wait for the next round instead of starting one.
@@ -106,11 +106,6 @@ impl Inbox {
     pub(crate) async fn notified(&self) {
         self.notify.notified().await;
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No panic can leave either map half changed, so a poisoned lock is still good.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@
 //! when they next poll that number.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::TenantId;
 use db::{Database, DbError, Transaction};
+use parking_lot::RwLock;
 use service::{Heartbeat, Shutdown};
 
 use crate::model::tenants::tenant::TenantSettings;
@@ -48,7 +49,7 @@ impl Loaded {
 
 impl TenantCache {
     fn read<T>(&self, read: impl FnOnce(&Loaded) -> T) -> T {
-        read(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        read(&self.0.read())
     }
 
     pub(crate) fn settings(&self, tenant: &str) -> Arc<TenantSettings> {
@@ -68,7 +69,7 @@ impl TenantCache {
     pub(crate) async fn refresh(&self, db: &Database) -> Result<(), DbError> {
         let known = self.read(|loaded| loaded.version);
         if let Some(new) = db.read(move |tx| Loaded::read_if_newer(tx, known)).await? {
-            let mut loaded = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let mut loaded = self.0.write();
             // A refresh that began later may have ended first.
             if new.version > loaded.version {
                 *loaded = new;

@@ -4,16 +4,17 @@
 //! outside any transaction, because they may take a while.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api_common::TenantId;
 use db::Database;
 use error::{Error, Result};
 use lru::LruCache;
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 
-use crate::model::schema::{Budget, Schema};
+use crate::model::schema::{Budget, Origin, Schema};
 use crate::model::with_terms::Submission;
 use crate::store::data_types;
 use crate::tenant_cache::TenantCache;
@@ -67,15 +68,15 @@ impl Validation {
     }
 
     /// Fails if a schema cannot be used.
-    pub(crate) async fn compile(&self, schema: Map<String, Value>) -> Result<Schema> {
-        self.run(move || Schema::compile(&Value::Object(schema))).await
+    pub(crate) async fn compile(&self, schema: Map<String, Value>, origin: Origin) -> Result<Schema> {
+        self.run(move || Schema::compile(&Value::Object(schema), origin)).await
     }
 
     async fn schema(&self, owner: &TenantId, name: &str) -> Result<Option<Arc<Schema>>> {
         let Some(version) = self.tenants.data_type_version(owner, name) else {
             return Ok(None);
         };
-        let cached = self.compiled().get(&version).cloned();
+        let cached = self.compiled.lock().get(&version).cloned();
         if cached.is_some() {
             return Ok(cached);
         }
@@ -84,13 +85,9 @@ impl Validation {
         let Some(stored) = self.db.read(move |tx| data_types::find(tx, &owner, &name)).await? else {
             return Ok(None);
         };
-        let schema = Arc::new(self.compile(stored.schema).await?);
-        self.compiled().put(version, Arc::clone(&schema));
+        let schema = Arc::new(self.compile(stored.schema, Origin::Database).await?);
+        self.compiled.lock().put(version, Arc::clone(&schema));
         Ok(Some(schema))
-    }
-
-    fn compiled(&self) -> MutexGuard<'_, LruCache<i64, Arc<Schema>>> {
-        self.compiled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {

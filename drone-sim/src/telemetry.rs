@@ -7,13 +7,14 @@
 //! ticks of a large fleet need few messages. An event with a trace context is always sent alone.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bus::{Bus, PublishError, Topic};
 use bytes::Bytes;
 use domain::events::DroneUpdate;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use service::clock::backoff::Backoff;
@@ -110,7 +111,7 @@ impl Telemetry {
                 return;
             }
         };
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.push_back((body, trace::current()));
         self.trim(&mut queue);
         drop(queue);
@@ -120,7 +121,7 @@ impl Telemetry {
     /// How many events wait.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.queue().len()
+        self.queue.lock().len()
     }
 
     /// True when no event waits.
@@ -200,7 +201,7 @@ impl Telemetry {
     }
 
     fn take(&self) -> Vec<Message> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         let unbatched = queue.len() <= UNBATCHED_MAX;
         let mut batch: Vec<Message> = Vec::new();
         while let Some(event) = queue.pop_front() {
@@ -220,7 +221,7 @@ impl Telemetry {
     }
 
     fn requeue(&self, events: Vec<Event>) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         for event in events.into_iter().rev() {
             queue.push_front(event);
         }
@@ -236,11 +237,6 @@ impl Telemetry {
 
     fn update_gauge(&self, queue: &VecDeque<Event>) {
         self.metrics.events_waiting.set(i64::try_from(queue.len()).unwrap_or(i64::MAX));
-    }
-
-    fn queue(&self) -> MutexGuard<'_, VecDeque<Event>> {
-        // Every operation leaves the queue consistent, so a poisoned lock is still good.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

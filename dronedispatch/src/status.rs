@@ -6,10 +6,11 @@
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write as _};
 use std::os::unix::fs::FileTypeExt as _;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use kv_api::{RingPhase, RingStatus};
+use parking_lot::Mutex;
 use serde_json::Value;
 use service::Shutdown;
 use service::logging::Queue;
@@ -46,7 +47,7 @@ pub(crate) struct Above<W>(pub W);
 
 impl<W: io::Write> io::Write for Above<W> {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        let live = live_line();
+        let live = LIVE_LINE.lock();
         if live.is_empty() {
             // A stream that stalls must not block the other one.
             drop(live);
@@ -98,11 +99,6 @@ fn can_show_live() -> bool {
     io::stderr().is_terminal() && !is_piped
 }
 
-fn live_line() -> MutexGuard<'static, String> {
-    // Every operation leaves the line complete, so a poisoned lock is still good.
-    LIVE_LINE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The bytes that show `line` in the terminal's current line. Wrapping is off meanwhile, so a line that is
 /// too long is cut. With wrapping, each renewal would leave a copy of its beginning behind.
 fn in_place(line: &str) -> Vec<u8> {
@@ -129,7 +125,7 @@ pub async fn show(client: http_client::Client, stats_url: String, ring: Option<R
         // A terminal can be stopped, and a pipe can be full.
         let shown = spawn_blocking(move || {
             if is_live {
-                let mut live = live_line();
+                let mut live = LIVE_LINE.lock();
                 show_live(&in_place(&line));
                 *live = line;
             } else if is_new {
@@ -140,7 +136,7 @@ pub async fn show(client: http_client::Client, stats_url: String, ring: Option<R
     }
     if is_live {
         let ended = spawn_blocking(|| {
-            let mut live = live_line();
+            let mut live = LIVE_LINE.lock();
             if !live.is_empty() {
                 live.clear();
                 show_live(b"\n");
@@ -215,9 +211,9 @@ mod tests {
     fn lines_appear_whole_above_the_live_line() {
         let mut screen = Above(Vec::new());
         screen.write_all(b"before\n").unwrap();
-        live_line().push_str("orders: 1 waiting");
+        LIVE_LINE.lock().push_str("orders: 1 waiting");
         screen.write_all(b"WARN trouble\n").unwrap();
-        live_line().clear();
+        LIVE_LINE.lock().clear();
         assert_eq!(screen.0, b"before\nWARN trouble\n");
         assert_eq!(in_place("orders"), b"\r\x1b[2K\x1b[?7lorders\x1b[?7h");
     }

@@ -8,11 +8,11 @@
 
 mod jumps;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kv_api::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
 use kv_http::SetBack;
+use parking_lot::{Mutex, MutexGuard};
 use register::HlcTime;
 use register::paxos::ballot::SkewError;
 use register::paxos::proposer::{Action, Coordinator, Event, Limits, Members, Operation};
@@ -82,7 +82,7 @@ impl Clocks {
 
     /// From now on, the wall clock is followed only after [`Self::confirm`].
     pub(crate) fn require_confirmation(&self) {
-        self.lock().jumps = Some(JumpDetector::new(self.max_skew_ms));
+        self.state.lock().jumps = Some(JumpDetector::new(self.max_skew_ms));
     }
 
     /// How far apart the clocks of two machines may be, in milliseconds.
@@ -134,7 +134,7 @@ impl Clocks {
     /// The random id of this process, which is part of its ballots and messages.
     #[must_use]
     pub(crate) fn incarnation(&self) -> u64 {
-        self.lock().coordinator.clock.incarnation()
+        self.state.lock().coordinator.clock.incarnation()
     }
 
     /// How far the hybrid clock is ahead of the wall clock, in milliseconds, if that exceeds the allowed skew. This means that the wall
@@ -145,7 +145,7 @@ impl Clocks {
     /// kvfront resets the hybrid clock.
     #[must_use]
     pub(crate) fn ahead_of_wall_ms(&self) -> Option<u64> {
-        let last = self.lock().coordinator.clock.last();
+        let last = self.state.lock().coordinator.clock.last();
         let ahead_ms = last.unix_ms().saturating_sub(self.now_unix_ms());
         (ahead_ms > self.max_skew_ms).then_some(ahead_ms)
     }
@@ -157,7 +157,7 @@ impl Clocks {
 
     /// One step of an operation. `now_ms` must have been read after the event occurred.
     pub(crate) fn step(&self, operation: &mut Operation, now_ms: u64, event: Event) -> Vec<Action> {
-        operation.handle(&mut self.lock().coordinator, now_ms, event)
+        operation.handle(&mut self.state.lock().coordinator, now_ms, event)
     }
 
     /// Moves an operation to a newer ring document.
@@ -190,10 +190,10 @@ impl Clocks {
 
     /// Records that a majority of the nodes has agreed with the wall clock since `requested_at`.
     pub(crate) fn confirm(&self, requested_at: Reading) {
-        if let Some(jumps) = &mut self.lock().jumps {
+        if let Some(jumps) = &mut self.state.lock().jumps {
             jumps.confirm(requested_at, self.reading());
         }
-        let unmerged = std::mem::take(&mut self.lock().unmerged);
+        let unmerged = std::mem::take(&mut self.state.lock().unmerged);
         // A reading that fails now was from before a correction.
         let _ = self.observe(unmerged);
     }
@@ -219,7 +219,7 @@ impl Clocks {
 
     /// The state, with a new reading of the wall clock. That is taken under the lock, so that readings are in order.
     fn current(&self) -> MutexGuard<'_, State> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let now = self.reading();
         let status = state.jumps.as_ref().map_or(WallClockStatus::Confirmed, |jumps| jumps.check(now));
         let is_jump = |status| matches!(status, WallClockStatus::Jumped { .. });
@@ -228,12 +228,6 @@ impl Clocks {
         }
         (state.wall_ms, state.status) = (now.wall_ms, status);
         state
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic inside a step could leave the remembered state of one key incomplete. Continuing is safe, because that state is only used
-        // for proposals, never for responses.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

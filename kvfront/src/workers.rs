@@ -1,8 +1,9 @@
 //! Starts the workers of [`background`](crate::background) and [`rebalance`](crate::rebalance), and holds their reports.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use register::membership::NodeStatus;
 use service::Tasks;
 
@@ -102,7 +103,7 @@ impl Workers {
     /// The reports, with nodes numbered as this coordinator numbers them.
     pub(crate) fn of(&self, coordinator: &Coordinator) -> Arc<Reports> {
         // A single assignment cannot be left half done.
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.newest.lock();
         let (ring, reports) = &*newest;
         if ring.epoch() == coordinator.ring.epoch() {
             return Arc::clone(reports);

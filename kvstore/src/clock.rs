@@ -1,8 +1,9 @@
 //! The node's hybrid logical clock, over a wall clock that is passed in.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kv_http::SetBack;
+use parking_lot::Mutex;
 use register::paxos::ballot::{Clock, SkewError};
 use register::{Ballot, HlcTime};
 use service::clock::WallClock;
@@ -17,7 +18,7 @@ pub(crate) struct NodeClock {
 
 impl std::fmt::Debug for NodeClock {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NodeClock").field("clock", &*self.lock()).finish_non_exhaustive()
+        f.debug_struct("NodeClock").field("clock", &*self.clock.lock()).finish_non_exhaustive()
     }
 }
 
@@ -48,12 +49,12 @@ impl NodeClock {
     /// The incarnation stamped into ballots.
     #[cfg(test)]
     pub(crate) fn incarnation(&self) -> u64 {
-        self.lock().incarnation()
+        self.clock.lock().incarnation()
     }
 
     /// Stamps another incarnation into ballots from here on. The readings continue.
     pub(crate) fn set_incarnation(&self, incarnation: u64) {
-        let mut clock = self.lock();
+        let mut clock = self.clock.lock();
         *clock = Clock::new(incarnation, self.max_skew_ms, clock.last());
     }
 
@@ -66,7 +67,7 @@ impl NodeClock {
     /// The highest reading drawn or merged so far.
     #[must_use]
     pub(crate) fn last(&self) -> HlcTime {
-        self.lock().last()
+        self.clock.lock().last()
     }
 
     /// The lead over the wall clock, if coordinators reject this node for it.
@@ -76,7 +77,7 @@ impl NodeClock {
 
     /// Forgets all readings. Only for a node with a new incarnation and no records.
     pub(crate) fn reset(&self) {
-        let mut clock = self.lock();
+        let mut clock = self.clock.lock();
         *clock = Clock::new(clock.incarnation(), self.max_skew_ms, HlcTime::ZERO);
     }
 
@@ -86,14 +87,14 @@ impl NodeClock {
     /// When it is further ahead of the wall clock than the skew bound. Nothing is merged then.
     pub(crate) fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
         let now_unix_ms = self.now_unix_ms();
-        self.lock().observe(other, now_unix_ms)
+        self.clock.lock().observe(other, now_unix_ms)
     }
 
     /// A ballot above everything seen.
     #[must_use]
     pub(crate) fn ballot(&self) -> Ballot {
         let now_unix_ms = self.now_unix_ms();
-        self.lock().ballot(now_unix_ms)
+        self.clock.lock().ballot(now_unix_ms)
     }
 
     /// A ballot that is also above `other`.
@@ -102,12 +103,7 @@ impl NodeClock {
     /// When `other` is further ahead of the wall clock than the skew bound.
     pub(crate) fn ballot_above(&self, other: Ballot) -> Result<Ballot, SkewError> {
         let now_unix_ms = self.now_unix_ms();
-        self.lock().ballot_above(other, now_unix_ms)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Clock> {
-        // The clock is a few integers, and is always valid, so poisoning is harmless.
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clock.lock().ballot_above(other, now_unix_ms)
     }
 }
 

@@ -5,10 +5,10 @@
 //! sender's clock look slow. So the disagreement has to last.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kv_api::check_codes::{CLOCK_AHEAD, CLOCK_BEHIND};
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
 
@@ -99,7 +99,7 @@ impl ClockWatch {
         }
         let offset_ms = difference_ms(clock.unix_ms(), now_unix_ms);
         self.offset_ms.set(offset_ms);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let fresh = SenderClock { offset_ms, at: now, is_evaluated: false };
         match inner.senders.get_mut(&sender) {
             // A delay only makes a sender's clock look slower, so the fastest of several messages is the most accurate.
@@ -123,7 +123,7 @@ impl ClockWatch {
     /// Evaluates the recorded clocks at `now`; call it a few times a second. Without messages the result stays the same. A reported skew is
     /// cleared only when a majority agrees with this node's clock, or the senders disagree among themselves.
     pub(crate) fn evaluate(&self, now: Instant) -> Option<ClockTrouble> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.senders.retain(|_, known| now.duration_since(known.at) < SENDER_TTL);
         if inner.senders.is_empty() {
             return inner.trouble;
@@ -157,7 +157,7 @@ impl ClockWatch {
 
     /// Whether most senders disagreed with this node's clock at the last evaluation, however briefly.
     pub(crate) fn is_disputed(&self) -> bool {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.skewed_since.is_some() && !inner.senders.is_empty()
     }
 
@@ -177,11 +177,6 @@ impl ClockWatch {
             return Some((direction, nearest?, last?));
         }
         None
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The fields are plain values, valid at every point.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -306,7 +301,7 @@ mod tests {
         for sender in 1..1_000 {
             bench.record(sender, 0, sender);
         }
-        let inner = bench.watch.lock();
+        let inner = bench.watch.inner.lock();
         assert_eq!(inner.senders.len(), MAX_SENDERS);
         assert!(inner.senders.contains_key(&999));
     }

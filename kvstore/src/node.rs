@@ -1,11 +1,12 @@
 //! A node: its store, clock watch, limits and counters.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use access::{Access, KeySource};
 use kv_http::{SetAside, SetBack};
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::duplicates::Deliveries;
@@ -104,7 +105,7 @@ impl Node {
         from: Option<&Progress>,
         to: Progress,
     ) -> Result<Option<Progress>, StoreError> {
-        let mut stored = self.refill.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = self.refill.lock();
         if incarnation != self.store.progress().incarnation {
             let reason = "its refill was restarted in the meantime".to_owned();
             return Err(StoreError::Failed { reason });
@@ -117,7 +118,7 @@ impl Node {
     }
 
     pub(crate) fn deliveries(&self) -> MutexGuard<'_, Deliveries> {
-        self.deliveries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.deliveries.lock()
     }
 
     /// Notes that a lost disk may have accepted any message up to this time.

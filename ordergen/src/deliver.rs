@@ -158,7 +158,7 @@ impl OrderSender {
     }
 
     async fn attempt(&self, order: &NewOrder, key: &str, next_wave: Option<Instant>) -> Attempt {
-        let mut request = self.client.post(&self.url).header("idempotency-key", key).json(order);
+        let mut request = self.client.post(&self.url).header("idempotency-key", key.as_bytes()).json(order);
         if let Some(Ok(seconds)) = next_wave.map(|at| u32::try_from(at.duration_since(Instant::now()).as_secs())) {
             request = request.header("dronedispatch-pause", &seconds.to_string());
         }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The results of a run's orders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -62,7 +63,7 @@ pub(crate) struct Errors(Mutex<BTreeMap<String, u64>>);
 impl Errors {
     /// Counts an error; the first of its class in a phase is also logged.
     pub(crate) fn note(&self, class: &str, detail: &str) {
-        let mut classes = self.lock();
+        let mut classes = self.0.lock();
         let first = match classes.get_mut(class) {
             Some(count) => {
                 *count += 1;
@@ -78,14 +79,9 @@ impl Errors {
 
     /// The errors so far, such as `, errors: 503 × 2, connect × 7`, or an empty text. Counting starts again.
     pub(crate) fn take(&self) -> String {
-        let classes = std::mem::take(&mut *self.lock());
+        let classes = std::mem::take(&mut *self.0.lock());
         let list: Vec<String> = classes.iter().map(|(class, count)| format!("{class} × {count}")).collect();
         if list.is_empty() { String::new() } else { format!(", errors: {}", list.join(", ")) }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
-        // No panic can leave the map half changed, so a poisoned lock is still good.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

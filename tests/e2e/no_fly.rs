@@ -1,7 +1,7 @@
 //! No-fly zones set by users: no drone flies over one, and orders whose straight route crosses one still arrive.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use domain::drone::Drone;
@@ -9,6 +9,7 @@ use domain::geo::Point;
 use domain::keys;
 use domain::no_fly::NoFly;
 use kv_client::{Kv, WatchEvent};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -53,7 +54,7 @@ impl PositionWatcher {
                 };
                 let Some(value) = &change.value else { continue };
                 let drone: Drone = serde_json::from_str(value.get()).expect("a drone");
-                let mut seen = lock(&shared);
+                let mut seen = shared.lock();
                 seen.count += 1;
                 seen.orders.extend(drone.current_delivery.clone());
                 if no_fly.zone_of(drone.pos).is_some() {
@@ -65,7 +66,7 @@ impl PositionWatcher {
     }
 
     pub(crate) fn seen(&self) -> MutexGuard<'_, Positions> {
-        lock(&self.seen)
+        self.seen.lock()
     }
 }
 
@@ -73,10 +74,6 @@ impl Drop for PositionWatcher {
     fn drop(&mut self) {
         self.task.abort();
     }
-}
-
-fn lock(seen: &Mutex<Positions>) -> MutexGuard<'_, Positions> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn order([origin, destination]: [(f64, f64); 2]) -> Value {

@@ -3,7 +3,6 @@
 use db::{Database, DbError};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
-use text::hex;
 
 use crate::store::secrets;
 
@@ -19,7 +18,9 @@ impl CallbackTokens {
         SystemRandom::new()
             .fill(&mut random)
             .map_err(|_| DbError::Unexpected("the system's random number generator failed".to_owned()))?;
-        let secret = db.write(move |tx| secrets::get_or_insert(tx, "callbacks", &hex(&random))).await?;
+        let secret = db
+            .write(move |tx| secrets::get_or_insert(tx, "callbacks", &base16ct::lower::encode_string(&random)))
+            .await?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         Ok(Self { key })
     }
@@ -32,13 +33,11 @@ impl CallbackTokens {
 
     /// The token for the public id of a call.
     pub(crate) fn sign(&self, call: &str) -> String {
-        hex(hmac::sign(&self.key, call.as_bytes()).as_ref())
+        base16ct::lower::encode_string(hmac::sign(&self.key, call.as_bytes()).as_ref())
     }
 
     /// Whether a token belongs to a call. It compares in constant time.
     pub(crate) fn is_valid(&self, call: &str, token: &str) -> bool {
-        let digits = (0..token.len()).step_by(2);
-        let token: Option<Vec<u8>> = digits.map(|at| u8::from_str_radix(token.get(at..at + 2)?, 16).ok()).collect();
-        token.is_some_and(|token| hmac::verify(&self.key, call.as_bytes(), &token).is_ok())
+        base16ct::mixed::decode_vec(token).is_ok_and(|token| hmac::verify(&self.key, call.as_bytes(), &token).is_ok())
     }
 }

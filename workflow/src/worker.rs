@@ -275,7 +275,8 @@ impl Worker {
         };
         let id = call.public_id(&job.id);
         let (base, token) = (own.url.trim_end_matches('/'), self.tokens.sign(&id));
-        HeaderValue::try_from(format!("{base}/workflows/callbacks/{id}/{token}")).map_err(AttemptResult::unavailable)
+        let url = format!("{base}/workflows/callbacks/{id}/{token}");
+        HeaderValue::from_bytes(url.as_bytes()).map_err(AttemptResult::unavailable)
     }
 
     /// Sends the starts and steps of a batch, without those whose workflow has been deleted.

@@ -1,7 +1,7 @@
 //! Whether a tenant's request is served: not while it is suspended, and not above its rate limit.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::extract::{Request, State};
@@ -9,6 +9,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use http::StatusCode;
 use lru::LruCache;
+use parking_lot::Mutex;
 use service::auth::{DEFAULT_TENANT, Principal};
 use service::bucket::{Bucket, Limit};
 use service::http::ApiError;
@@ -49,7 +50,7 @@ impl Admission {
             burst: allowed.burst.into(),
         };
         let full = (allowed, Bucket::full(limit, now));
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.buckets.lock();
         let entry = buckets.get_or_insert_mut_ref(settings.tenant.as_str(), || full);
         if entry.0 != allowed {
             *entry = full;

@@ -11,6 +11,7 @@ use service::http::{Created, Json, Path, Warnings};
 use super::app::{App, AppRoute, AppState, Result};
 use super::read_only::WithReadOnly;
 use crate::model::events::event_types::{self, registered};
+use crate::model::schema::Origin;
 use crate::model::tenants::caller::Caller;
 use crate::operations::data_types;
 use crate::store;
@@ -100,7 +101,7 @@ async fn remove(State(app): AppState, caller: Caller, Path(name): Path<String>) 
 }
 
 async fn check_schema(app: &App, schema: &Map<String, Value>, warnings: &Warnings) -> Result<()> {
-    for warning in app.validation.compile(schema.clone()).await?.warnings() {
+    for warning in app.validation.compile(schema.clone(), Origin::Request).await?.warnings() {
         warnings.add(warning);
     }
     Ok(())

@@ -68,7 +68,7 @@ async fn subscribe(
         misspelt::STATUS.reject(&warnings)?;
     }
     let now = app.storage.clock.timestamp();
-    subscription::check(&spec, now)?;
+    subscription::check(&spec, None, now)?;
     // The creator has a column of its own, and only lists show it.
     let (requested, stored, channels) = (spec.creator.take(), spec.clone(), app.channels.clone());
     let data_types = app.tenants.data_type_names(&caller.tenant);

@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::checks::hash_of;
 use lru::LruCache;
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
@@ -67,14 +68,14 @@ impl<T: Send + Sync + 'static, const MAX: usize> Cache<T, MAX> {
         key: &Key,
         open: impl Future<Output = Result<T, Failure>>,
     ) -> Result<Arc<T>, Failure> {
-        let cell = Arc::clone(&lock(&self.0).get_or_insert_ref(key, || self.entry(key)).connection);
+        let cell = Arc::clone(&self.0.lock().get_or_insert_ref(key, || self.entry(key)).connection);
         let opened = cell.get_or_try_init(|| async { open.await.map(Arc::new) }).await;
         opened.cloned()
     }
 
     /// Forgets a connection, so that the next attempt opens a new one.
     pub(super) fn remove(&self, key: &Key) {
-        lock(&self.0).pop(key);
+        self.0.lock().pop(key);
     }
 
     fn entry(&self, key: &Key) -> Entry<T> {
@@ -82,15 +83,11 @@ impl<T: Send + Sync + 'static, const MAX: usize> Cache<T, MAX> {
         expiry.spawn(async move {
             tokio::time::sleep(LIFETIME).await;
             if let Some(entries) = entries.upgrade() {
-                lock(&entries).pop(&key);
+                entries.lock().pop(&key);
             }
         });
         Entry { connection: Arc::default(), _expiry: expiry }
     }
-}
-
-fn lock<T>(entries: &Mutex<Entries<T>>) -> MutexGuard<'_, Entries<T>> {
-    entries.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! The clients of destinations that have a client certificate. They are cached, so that their connections are reused.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api_common::checks::hash_of;
 use distributor_api::Creator;
 use error::Result;
 use lru::LruCache;
 use outbound::Outbound;
+use parking_lot::Mutex;
 
 use crate::model::destinations::client_certificate;
 use crate::model::destinations::configuration::Configuration;
@@ -26,11 +27,6 @@ impl Default for CertifiedClients {
 }
 
 impl CertifiedClients {
-    fn lock(&self) -> MutexGuard<'_, LruCache<String, Outbound>> {
-        // No panic can leave the cache half changed.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A client like `plain`, which is that of `creator`, that presents the configuration's certificate. None if there is no certificate.
     pub(super) fn get(
         &self,
@@ -42,7 +38,7 @@ impl CertifiedClients {
             return Ok(None);
         };
         let name = hash_of(&(certificate, &configuration.client_key, creator.is_customer()));
-        if let Some(client) = self.lock().get(&name) {
+        if let Some(client) = self.0.lock().get(&name) {
             return Ok(Some(client.clone()));
         }
         let Some(certificate) = client_certificate::parse(Some(certificate), configuration.client_key.as_deref())?
@@ -50,6 +46,6 @@ impl CertifiedClients {
             return Ok(None);
         };
         let client = plain.with_certificate(certificate);
-        Ok(Some(self.lock().get_or_insert(name, || client).clone()))
+        Ok(Some(self.0.lock().get_or_insert(name, || client).clone()))
     }
 }

@@ -83,7 +83,7 @@ fn without_topic(response: &str, topic: &str) -> String {
 /// Sets a header, unless the destination has it under one of its `names`.
 fn set_default(headers: &mut HeaderMap, names: &[&'static str], value: &str) {
     if !names.iter().any(|name| headers.contains_key(*name))
-        && let Ok(value) = HeaderValue::try_from(value)
+        && let Ok(value) = HeaderValue::from_bytes(value.as_bytes())
     {
         headers.insert(names[0], value);
     }

@@ -3,12 +3,13 @@
 //! Each process keeps its own record of failed endpoints. It only decides which one is tried first, so losing it loses no message.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Timestamp;
 use cold::ColdSort;
 use lru::LruCache;
+use parking_lot::Mutex;
 
 /// Most destinations whose rotation is remembered.
 const ROTATIONS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).unwrap();
@@ -40,7 +41,7 @@ impl Rotations {
     /// Starts a new rotation if the destination's endpoints have changed.
     fn with<T>(&self, destination: &str, urls: &[String], work: impl FnOnce(&mut Rotation) -> T) -> T {
         // No panic can leave a rotation half changed.
-        let mut rotations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rotations = self.0.lock();
         let rotation = rotations.get_or_insert_mut(destination.to_owned(), || Rotation::new(urls));
         if rotation.urls != urls {
             *rotation = Rotation::new(urls);

@@ -40,7 +40,8 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
     let mut put = PutObject::new(&bucket, Some(&credentials), &name);
     put.headers_mut().insert(CONTENT_MD5, checksum.as_str());
     let url = put.sign(SIGNED_FOR);
-    let value = |text: &str| HeaderValue::try_from(text).map_err(|error| Failure::Permanent(error.to_string()));
+    let value =
+        |text: &str| HeaderValue::from_bytes(text.as_bytes()).map_err(|error| Failure::Permanent(error.to_string()));
     let request = Request {
         method: Method::PUT,
         url: url.as_str(),

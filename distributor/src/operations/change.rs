@@ -87,8 +87,9 @@ pub(crate) fn change_subscription(
     let old = subscriptions::lock(cx.tx, cx.vault, caller, name)?;
     let mut unmasker = Unmasker::new(caller, subscriptions::secrets_creator(cx.tx, &old.id)?);
     let requested_creator = change.creator;
+    let stored_pattern = old.spec.delivery_preferences.schedule.clone();
     let spec = changed_subscription(old.spec, change, &mut unmasker)?;
-    subscription::check(&spec, cx.now)?;
+    subscription::check(&spec, stored_pattern.as_deref(), cx.now)?;
     save_subscription(cx, caller, &spec, requested_creator, AuditAction::Update, endpoints)?;
     subscriptions::set_secrets_creator(cx.tx, &old.id, unmasker.supplier())?;
     subscriptions::get(cx.tx, cx.vault, caller, name)

@@ -1,7 +1,7 @@
 //! Gathers the figures of reports from the orders and drones in the KV, and from the audit log.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api_common::TenantId;
@@ -13,6 +13,7 @@ use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, DUE_PREFIX, REMOVED_DELI
 use error::{Cause, Error, Result};
 use kv_api::RawValue;
 use kv_client::Kv;
+use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use service::auth::{DEFAULT_TENANT, belongs_to};
 use slo::Spec;
@@ -177,7 +178,7 @@ impl Generator {
 
     /// Counts a tenant's orders that were placed more than [`LOOK_BACK`] before `start`, and were still open then.
     async fn count_older(&self, tally: &mut Tally<'_>, owner: Option<&TenantId>, start: Timestamp) -> Result<()> {
-        let ended = || self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended = || self.ended.lock();
         let (begun, end) = (Instant::now(), key_of_time(start - LOOK_BACK));
         // Later ranges can still gain orders.
         let closed = key_of_time(start.min(self.clock.timestamp()) - LOOK_BACK);

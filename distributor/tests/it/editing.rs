@@ -138,6 +138,15 @@ async fn a_mask_with_nothing_behind_it_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stored_header_may_have_letters_outside_ascii() {
+    let (distributor, shop) = (Distributor::start().await, Receiver::start().await);
+    let configuration = json!({ "endpoint": shop.url(), "headers": { "X-Shop": "Café 🚁" } });
+    register(&distributor, rest("shop", &configuration)).await;
+    distributor.submit("shop", json!(1), json!({})).await;
+    assert_eq!(shop.wait_for(1).await[0].headers["x-shop"].as_bytes(), "Café 🚁".as_bytes());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn patch_merges_headers_and_keeps_them_on_their_server() {
     let (distributor, shop, other) = (Distributor::start().await, Receiver::start().await, Receiver::start().await);
     let headers = json!({ "X-A": "1", "X-B": "2", "X-C": "3" });

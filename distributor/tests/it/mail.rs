@@ -42,6 +42,21 @@ async fn the_password_is_encrypted_for_a_server_of_the_companys_authority() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_domains_of_sender_and_recipients_may_have_underscores() {
+    let server = MailServer::start(Security::Plain).await;
+    let url = format!("--smtp-url=smtp://{}", server.address);
+    let distributor = Distributor::start_with(&[&url, "--mail-from=Fleet <dd@mail_relay>"]).await;
+    let id = distributor.submit_to("EMAIL", "ops@mail_relay, ops@shop.example", json!({})).await;
+    distributor.status(&id, "completed").await;
+    assert!(server.commands("MAIL")[0].line.starts_with("MAIL FROM:<dd@mail_relay>"));
+    let recipients: Vec<_> = server.commands("RCPT").into_iter().map(|command| command.line).collect();
+    assert_eq!(recipients, ["RCPT TO:<ops@mail_relay>", "RCPT TO:<ops@shop.example>"]);
+    let mail = server.mails().remove(0);
+    let addresses: Vec<_> = mail.iter().filter(|line| line.starts_with("From:") || line.starts_with("To:")).collect();
+    assert_eq!(addresses, ["From: Fleet <dd@mail_relay>", "To: ops@mail_relay, ops@shop.example"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_the_encryption_that_is_needed_mail_waits_and_says_why() {
     for (security, url, hint) in [
         (Security::StartTls, "smtp://user:pw@HOST", "CA_FILE"),

@@ -2,19 +2,20 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use http_client::{Client, Credentials, Options};
+use parking_lot::Mutex;
 use service::Shutdown;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::faults::{COPIES, CopyId, NODES, NodeId};
-use super::network::{Network, lock};
+use super::network::Network;
 use super::operation::{Call, Outcome, RESPONSE_TIMEOUT};
 use super::program::Program;
 use crate::ports::url;
@@ -69,7 +70,7 @@ impl Cluster {
 
     /// Ends all processes, and deletes the nodes' files.
     pub(super) async fn stop(&self) {
-        *lock(&self.copies) = Default::default();
+        *self.copies.lock() = Default::default();
         for node in NODES {
             // The verdict stands, and the files are about to go.
             let _ = self.stop_node(node).await;
@@ -79,16 +80,16 @@ impl Cluster {
 
     /// Kills the copy if it runs, and starts it on a new port, which a server without `SO_REUSEADDR` needs.
     pub(super) async fn restart_copy(&self, copy: CopyId) -> anyhow::Result<()> {
-        lock(&self.copies)[copy.0] = None;
+        self.copies.lock()[copy.0] = None;
         let backends = self.network.open_links(copy).await?;
         let program = Program::start(&self.command, &backends).await;
-        lock(&self.copies)[copy.0] = Some(program.with_context(|| format!("{copy} of the program did not start"))?);
+        self.copies.lock()[copy.0] = Some(program.with_context(|| format!("{copy} of the program did not start"))?);
         Ok(())
     }
 
     async fn stop_node(&self, node: NodeId) -> anyhow::Result<()> {
-        lock(&self.network.node_urls)[node.0] = None;
-        let Some(Node { stop, running }) = lock(&self.nodes)[node.0].take() else {
+        self.network.node_urls.lock()[node.0] = None;
+        let Some(Node { stop, running }) = self.nodes.lock()[node.0].take() else {
             return Ok(());
         };
         stop.stop();
@@ -104,17 +105,17 @@ impl Cluster {
         let (listener, stop) = (TcpListener::bind("127.0.0.1:0").await?, Shutdown::new());
         let url = url(&listener)?;
         let running = tokio::spawn(kvstore::run(config, listener, stop.clone()));
-        lock(&self.nodes)[node.0] = Some(Node { stop, running });
+        self.nodes.lock()[node.0] = Some(Node { stop, running });
         if let Err(error) = self.client.get(format!("{url}/health")).send().await {
             let cause = self.stop_node(node).await.err().unwrap_or(error.into());
             return Err(cause.context(format!("node {node} did not start in {}", self.folder.display())));
         }
-        lock(&self.network.node_urls)[node.0] = Some(url);
+        self.network.node_urls.lock()[node.0] = Some(url);
         Ok(())
     }
 
     pub(super) async fn send(&self, copy: CopyId, call: Call, key: &str) -> Outcome {
-        let addr = lock(&self.copies)[copy.0].as_ref().map(|program| program.addr);
+        let addr = self.copies.lock()[copy.0].as_ref().map(|program| program.addr);
         match addr {
             Some(addr) => call.send(&self.client, &format!("http://{addr}"), key).await,
             None => Outcome::Unknown(format!("{copy} is down")),
@@ -124,13 +125,13 @@ impl Cluster {
     /// A copy that has ended by itself, and a sentence that says how.
     pub(super) fn ended_copy(&self) -> Option<(CopyId, String)> {
         COPIES.into_iter().find_map(|copy| {
-            let status = lock(&self.copies)[copy.0].as_mut()?.exit_status()?;
+            let status = self.copies.lock()[copy.0].as_mut()?.exit_status()?;
             Some((copy, format!("The program ended by itself ({copy}, {status}).")))
         })
     }
 
     pub(super) fn output(&self, copy: CopyId) -> Option<String> {
         let subject = format!("Copy {}", copy.0 + 1);
-        Some(lock(&self.copies)[copy.0].as_mut()?.output(&subject))
+        Some(self.copies.lock()[copy.0].as_mut()?.output(&subject))
     }
 }

@@ -1,7 +1,7 @@
 //! A proxy on each link between a copy and a node. It applies the faults of the schedule whose key a request names.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use service::Shutdown;
@@ -29,10 +30,6 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(35);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 /// Longest random delay of a request.
 const MAX_DELAY_MS: u64 = 60;
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The links of one copy during one schedule.
 #[derive(Debug, Default)]
@@ -189,7 +186,7 @@ impl Network {
             reply: None,
         };
         let session = self.session_of(&message);
-        let release = lock(&session).admit(&mut message);
+        let release = session.lock().admit(&mut message);
         match message.fate {
             Fate::Held => release.stopped().await,
             Fate::Slowed(ms) => sleep(Duration::from_millis(ms)).await,
@@ -201,16 +198,16 @@ impl Network {
         };
         message.reply = response.as_ref().map(|response| (response.status(), response.body().clone()));
         let response = response.filter(|_| message.fate != Fate::ReplyLost);
-        lock(&session).finish(message);
+        session.lock().finish(message);
         Ok(response.ok_or(io::ErrorKind::ConnectionAborted)?.map(Full::new))
     }
 
     /// A request of no running schedule gets a session of its own, which has no faults.
     fn session_of(&self, message: &Message) -> Arc<Mutex<Session>> {
-        let (body, routes) = (String::from_utf8_lossy(&message.body), lock(&self.routes));
+        let (body, routes) = (String::from_utf8_lossy(&message.body), self.routes.lock());
         if let Some(route) = routes.iter().find(|route| message.path.contains(&route.key) || body.contains(&route.key))
         {
-            lock(&route.session).has_seen_key = true;
+            route.session.lock().has_seen_key = true;
             return Arc::clone(&route.session);
         }
         let exclusive = routes.iter().find(|route| route.is_exclusive);
@@ -218,7 +215,7 @@ impl Network {
     }
 
     async fn deliver(&self, message: &Message, headers: http::HeaderMap) -> Option<http::Response<Bytes>> {
-        let url = || lock(&self.node_urls)[message.node.0].clone();
+        let url = || self.node_urls.lock()[message.node.0].clone();
         let node_url = url()?;
         let request = self.client.request(message.method.clone(), format!("{node_url}{}", message.path));
         let reply = request.headers(headers).body(message.body.clone()).send().await.ok()?;

@@ -7,18 +7,17 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use operator_tools::watchdog::Watchdog;
+use parking_lot::Mutex;
 use service::visible::visible;
 use text::shorten::to_chars;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
-
-use super::network::lock;
 
 /// Longest time until a copy accepts connections.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -106,7 +105,7 @@ impl Program {
         let reader = std::thread::spawn(move || {
             let mut piece = [0; KEPT_BYTES];
             while let Ok(len @ 1..) = pipe.read(&mut piece) {
-                let mut kept = lock(&kept);
+                let mut kept = kept.lock();
                 kept.total_bytes += len;
                 kept.tail.extend(&piece[..len]);
                 let excess = kept.tail.len().saturating_sub(KEPT_BYTES);
@@ -126,7 +125,7 @@ impl Program {
         while self.exit_status().is_some() && !self.reader.is_finished() && since.elapsed() < OUTPUT_TIMEOUT {
             std::thread::sleep(POLL);
         }
-        let Output { tail, total_bytes } = &mut *lock(&self.output);
+        let Output { tail, total_bytes } = &mut *self.output.lock();
         let text = String::from_utf8_lossy(tail.make_contiguous());
         let lines: Vec<&str> = text.lines().collect();
         let shown = lines[lines.len().saturating_sub(SHOWN_LINES)..].iter();

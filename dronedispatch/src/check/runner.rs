@@ -1,9 +1,10 @@
 //! Runs the steps of one schedule on a new key.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
@@ -11,7 +12,7 @@ use tokio::time::sleep;
 
 use super::cluster::Cluster;
 use super::faults::{COPIES, CopyId, Cut};
-use super::network::{Route, Session, lock};
+use super::network::{Route, Session};
 use super::operation::{Call, RESPONSE_TIMEOUT};
 use super::schedules::{Request, Schedule, Step};
 use super::trace::{Event, Trace};
@@ -64,7 +65,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<Run> {
     let (routes, session) = (&cluster.network.routes, Arc::default());
     let clients = Clients { cluster: Arc::clone(cluster), key: key.clone(), session: Arc::clone(&session) };
-    lock(routes).push(Route { key, is_exclusive, session });
+    routes.lock().push(Route { key, is_exclusive, session });
     let (mut running, mut ending) = (COPIES.map(|_| JoinSet::new()), Ending::Complete);
     for step in &schedule.steps {
         match clients.take_step(step, &mut running).await? {
@@ -83,8 +84,8 @@ pub(super) async fn run(
         // The report shows the requests that were held.
         clients.wait(QUIET_TIMEOUT, |session| session.is_quiet_for(QUIET)).await;
     }
-    lock(routes).retain(|route| route.key != clients.key);
-    let mut session = lock(&clients.session);
+    routes.lock().retain(|route| route.key != clients.key);
+    let mut session = clients.session.lock();
     let (trace, has_seen_key) = (std::mem::take(&mut session.trace), session.has_seen_key);
     Ok(Run { trace, ending, has_seen_key })
 }
@@ -94,7 +95,7 @@ impl Clients {
     async fn take_step(&self, step: &Step, running: &mut [JoinSet<()>; 2]) -> anyhow::Result<Ending> {
         match *step {
             Step::Send(copy, request, cut) => {
-                lock(&self.session).links[copy.0].set_cut(cut);
+                self.session.lock().links[copy.0].set_cut(cut);
                 if cut.leaves_quorum() {
                     let has_succeeded = self.repeat_until_success(cut, &[(copy, request)], 1).await;
                     return Ok(if has_succeeded { Ending::Complete } else { Ending::Inconclusive });
@@ -125,7 +126,7 @@ impl Clients {
     /// Returns whether the outcome is known. `cut` is only recorded.
     async fn operate(self, copy: CopyId, request: Request, cut: Cut) -> bool {
         let (index, call) = {
-            let trace = &mut lock(&self.session).trace;
+            let trace = &mut self.session.lock().trace;
             let new = trace.next_value();
             let call = match request {
                 Request::Get => Call::Get,
@@ -136,19 +137,19 @@ impl Clients {
             (trace.begin(copy, call, cut), call)
         };
         let outcome = self.cluster.send(copy, call, &self.key).await;
-        let trace = &mut lock(&self.session).trace;
+        let trace = &mut self.session.lock().trace;
         trace.end(index, outcome);
         trace.operations[index].is_known()
     }
 
     async fn release(&self, copy: CopyId, running: &mut JoinSet<()>) {
-        lock(&self.session).release(copy);
+        self.session.lock().release(copy);
         while running.join_next().await.is_some() {}
     }
 
     async fn require_progress(&self, cut: Cut, operations: &[(CopyId, Request)]) -> Ending {
         for copy in COPIES {
-            let mut session = lock(&self.session);
+            let mut session = self.session.lock();
             session.random = None;
             session.release(copy);
             session.links[copy.0].set_cut(cut);
@@ -188,19 +189,19 @@ impl Clients {
                 }
             });
         }
-        lock(&self.session).random = has_faults.then_some(random);
+        self.session.lock().random = has_faults.then_some(random);
         let half = RACERS * OPERATIONS_PER_RACER / 2;
         self.wait(RESPONSE_TIMEOUT, |session| session.trace.operations.len() > half).await;
     }
 
     fn record_fault(&self, text: String) {
-        lock(&self.session).trace.record(Event::Fault(text));
+        self.session.lock().trace.record(Event::Fault(text));
     }
 
     /// Going on too early only makes a schedule less directed, and cannot make a correct program fail.
     async fn wait(&self, at_most: Duration, is_reached: impl Fn(&Session) -> bool) {
         let began = Instant::now();
-        while !is_reached(&lock(&self.session)) && began.elapsed() < at_most {
+        while !is_reached(&self.session.lock()) && began.elapsed() < at_most {
             sleep(POLL).await;
         }
     }

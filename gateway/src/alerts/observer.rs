@@ -1,14 +1,15 @@
 //! The gateway's view of the drones' reports, shared by the change feed, the reads of drones, and the alerts.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use domain::alert::{Alert, AlertKind};
 use domain::drone::DroneStatus;
 use domain::keys::{self, DRONE_PREFIX};
 use domain::telemetry::screen;
 use kv_client::{Kv, KvError, Version};
+use parking_lot::{Mutex, MutexGuard};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -163,8 +164,7 @@ impl Observer {
     }
 
     fn lock(&self) -> (MutexGuard<'_, Fleet>, Now) {
-        // Every operation leaves the state consistent, so a poisoned lock is still good.
-        let fleet = self.fleet.lock().unwrap_or_else(PoisonError::into_inner);
+        let fleet = self.fleet.lock();
         let now = Now { unix_sec: (self.clock)(), monotonic_sec: self.started.elapsed().as_secs_f64() };
         (fleet, now)
     }

@@ -1,12 +1,13 @@
 //! Reads the stored alerts, and remembers the last snapshot for the event stream and for outages of the KV.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use domain::alert::{Alert, AlertKind, AlertList};
 use domain::control::OutOfService;
 use domain::keys::{FLEET_OUT_OF_SERVICE, OPEN_ALERT_PREFIX};
 use kv_client::{Kv, KvError, Versioned};
+use parking_lot::Mutex;
 use serde_json::Value;
 use service::http::ApiError;
 
@@ -65,14 +66,14 @@ impl AlertStore {
     pub(super) async fn read(&self) -> Result<Arc<Snapshot>, ApiError> {
         let read = || async {
             let snapshot = Arc::new(self.scan().await.map_err(|error| api_error(&error))?);
-            *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&snapshot));
+            *self.last.lock() = Some(Arc::clone(&snapshot));
             Ok(snapshot)
         };
         self.reads.get(read).await
     }
 
     pub(super) fn last(&self) -> Option<Arc<Snapshot>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.last.lock().clone()
     }
 
     /// Lists the alerts that pass `is_wanted`, among the active ones of `snapshot`, those for a stopped fleet and an unusable city, and `more`.

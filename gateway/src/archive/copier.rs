@@ -4,10 +4,11 @@
 //! is known to be complete. Every gateway does this: a row that is stored again does not change.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kv_client::{Change, Kv};
+use parking_lot::Mutex;
 use service::memory::scaled;
 use service::{Heartbeat, Shutdown};
 
@@ -43,7 +44,7 @@ impl Copier {
 
     /// Notes that the feed may have missed orders that ended.
     pub(crate) fn note_gap(&self) {
-        self.waiting().has_gap = true;
+        self.waiting.lock().has_gap = true;
     }
 
     /// Notes a change of an order's record.
@@ -52,7 +53,7 @@ impl Copier {
         let Some(record) = record.filter(|record| record.ended_at.is_some()) else {
             return;
         };
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         waiting.bytes += record.text.get().len();
         if waiting.bytes > scaled(WAITING_MAX_BYTES) {
             waiting.has_gap = true;
@@ -86,7 +87,7 @@ impl Copier {
     }
 
     async fn copy(&self) -> anyhow::Result<()> {
-        let Waiting { by_id, has_gap, .. } = std::mem::take(&mut *self.waiting());
+        let Waiting { by_id, has_gap, .. } = std::mem::take(&mut *self.waiting.lock());
         let mut records = by_id.into_values();
         while records.len() > 0 {
             self.archive.store(records.by_ref().take(PAGE).collect()).await?;
@@ -112,9 +113,5 @@ impl Copier {
             }
         }
         Ok(())
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

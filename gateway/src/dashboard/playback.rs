@@ -5,13 +5,14 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Read as _, Write as _};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -149,7 +150,7 @@ impl Recording {
         let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
         write!(encoder, r#"{{"at":{at},"every_sec":{every_sec},"deliveries":{counts},"drones":{drones}}}"#)?;
         let deflated = encoder.finish()?.into_boxed_slice().into();
-        let mut frames = self.lock();
+        let mut frames = self.frames.lock();
         // The upper end keeps the frames in order when the clock is set back.
         frames.retain(|frame| (at - LENGTH_SEC..at).contains(&frame.at));
         frames.push_back(Frame { at, deflated });
@@ -165,7 +166,7 @@ impl Recording {
     /// When a frame cannot be decompressed.
     fn read(&self, at: f64) -> io::Result<Bytes> {
         let chosen: Vec<Frame> = {
-            let frames = self.lock();
+            let frames = self.frames.lock();
             let first = frames.partition_point(|frame| frame.at <= at).saturating_sub(1);
             frames.range(first..).take(RESPONSE_FRAMES_MAX).cloned().collect()
         };
@@ -181,11 +182,6 @@ impl Recording {
         }
         body.extend_from_slice(b"]}");
         Ok(body.into())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Frame>> {
-        // Every operation leaves the frames in order, so a poisoned lock is still good.
-        self.frames.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

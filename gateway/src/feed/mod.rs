@@ -18,11 +18,12 @@ mod ring;
 mod sample;
 mod viewer;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kv_client::Change;
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
@@ -96,24 +97,19 @@ impl Feed {
     /// How long deliveries took to be assigned, picked up and delivered within the window up to `now` (Unix
     /// seconds).
     pub(crate) fn latencies(&self, now: f64) -> LatencySummary {
-        self.lock().mirror.latencies(now)
+        self.inner.lock().mirror.latencies(now)
     }
 
     /// Calls `read` with the records of all drones. `None` until they have been read from the KV.
     pub(crate) fn with_drones<T>(&self, read: impl FnOnce(&[&Map<String, Value>]) -> T) -> Option<T> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.mirror.is_loaded().then(|| read(&inner.mirror.drones()))
     }
 
     /// The orders of a snapshot, as far as the objectives need them.
     pub(crate) fn orders(&self) -> Vec<slo::Order> {
-        let records: Vec<Record> = self.lock().mirror.deliveries().into_iter().cloned().collect();
+        let records: Vec<Record> = self.inner.lock().mirror.deliveries().into_iter().cloned().collect();
         records.iter().filter_map(Record::part).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Every operation leaves the state consistent, so a poisoned lock is still good.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn change_drone(&self, change: &Change, zoned: impl FnOnce(Map<String, Value>) -> Map<String, Value>) {
@@ -123,18 +119,18 @@ impl Feed {
             Err(error) => return tracing::debug!(key = change.key, %error, "a drone's record cannot be read"),
         };
         if let Some(id) = domain::keys::drone_id(&change.key) {
-            self.lock().mirror.put_drone(id, &change.version, record);
+            self.inner.lock().mirror.put_drone(id, &change.version, record);
         }
     }
 
     fn change_delivery(&self, change: Change) {
         if let Some(id) = domain::keys::delivery_id(&change.key) {
-            self.lock().mirror.put_delivery(id, &change.version, change.value.map(Record::new));
+            self.inner.lock().mirror.put_delivery(id, &change.version, change.value.map(Record::new));
         }
     }
 
     fn change_cluster(&self, state: ClusterState) {
-        self.lock().mirror.put_cluster(state);
+        self.inner.lock().mirror.put_cluster(state);
     }
 
     fn has_viewers(&self) -> bool {
@@ -143,7 +139,7 @@ impl Feed {
 
     /// Replaces the mirror's content: `load` fills it. Viewers that saw the old content get a snapshot.
     fn reload(&self, load: impl FnOnce(&mut Mirror)) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let was_loaded = inner.mirror.is_loaded();
         load(&mut inner.mirror);
         if was_loaded {
@@ -157,7 +153,7 @@ impl Feed {
     /// Makes a frame of the changes since the last one. Without changes it makes an empty one if
     /// `keep_alive` is set. Returns whether there is a new frame.
     fn flush(&self, now: f64, keep_alive: bool) -> bool {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let inner = &mut *inner;
         if !inner.mirror.is_loaded() {
             return false;
@@ -180,7 +176,7 @@ impl Feed {
     /// The frames after the event with the id `after`, or a snapshot. `None` until drones and deliveries have
     /// been read.
     fn begin(&self, after: Option<&str>, now: f64) -> Option<Batch> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if !inner.mirror.is_loaded() {
             return None;
         }
@@ -195,7 +191,7 @@ impl Feed {
 
     /// The frames after number `position`, or a snapshot when that is too far behind.
     fn next(&self, position: u64, now: f64) -> Batch {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let at = inner.ring.head();
         inner.served = at;
         if at.saturating_sub(position) <= LAG_MAX_FRAMES

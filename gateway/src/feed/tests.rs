@@ -108,7 +108,7 @@ fn a_reconnecting_viewer_gets_the_missed_frames_or_a_snapshot() {
     let feed = feed();
     delivery(&feed, "a", 1, "pending");
     feed.flush(NOW, false);
-    let seen = feed.lock().ring.id(1);
+    let seen = feed.inner.lock().ring.id(1);
     for number in 2..=3 {
         delivery(&feed, "a", number, if number == 2 { "assigned" } else { "in_flight" });
         feed.flush(NOW, false);
@@ -119,7 +119,7 @@ fn a_reconnecting_viewer_gets_the_missed_frames_or_a_snapshot() {
     for id in ["ffffffff-1", "nonsense", ""] {
         assert_eq!(events(&feed.begin(Some(id), NOW).unwrap())[0].0, "snapshot", "{id}");
     }
-    let newest = feed.lock().ring.id(3);
+    let newest = feed.inner.lock().ring.id(3);
     assert!(feed.begin(Some(&newest), NOW).unwrap().frames.is_empty());
 }
 
@@ -211,7 +211,7 @@ fn after_a_reload_every_viewer_gets_a_snapshot() {
     delivery(&feed, "a", 1, "pending");
     feed.flush(NOW, false);
     let begin = feed.begin(None, NOW).unwrap();
-    let seen = feed.lock().ring.id(begin.at);
+    let seen = feed.inner.lock().ring.id(begin.at);
     feed.reload(|mirror| mirror.load_deliveries(std::iter::empty()));
     let received = events(&feed.next(begin.at, NOW));
     assert_eq!((received[0].0.as_str(), &received[0].1["deliveries"]), ("snapshot", &json!([])));
@@ -229,7 +229,7 @@ fn the_mirror_keeps_assigned_deliveries_and_the_newest_others() {
     let kept = ids(&snapshot["deliveries"]);
     assert_eq!((kept.len(), kept[0], kept[1]), (mirror::OTHERS_MAX + 1, "000000", "000006"));
     feed.flush(NOW, false);
-    let at = feed.lock().ring.head();
+    let at = feed.inner.lock().ring.head();
     // A delivery that the mirror does not keep is still reported.
     delivery(&feed, "000001", 2, "delivered");
     feed.flush(NOW, false);
@@ -242,9 +242,9 @@ fn frames_are_kept_only_while_a_viewer_could_resume() {
     let pass = |frames| (0..frames).for_each(|_| assert!(feed.flush(NOW, true)));
     pass(ring::FRAMES_MAX + 1);
     let at = feed.begin(None, NOW).unwrap().at;
-    assert_eq!(feed.lock().ring.after(at - 1), None);
+    assert_eq!(feed.inner.lock().ring.after(at - 1), None);
     pass(ring::FRAMES_MAX);
-    let id = feed.lock().ring.id(at);
+    let id = feed.inner.lock().ring.id(at);
     assert_eq!(feed.begin(Some(&id), NOW).unwrap().frames.len(), ring::FRAMES_MAX);
 }
 

@@ -1,10 +1,11 @@
 //! `GET /docs`: the four OpenAPI documents as one page. It is plain HTML, and needs no script and no other server.
 
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
 use axum::response::Response;
 use domain::zones::ZonesConfig;
 use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use serde_json::Value;
 use service::http::openapi::fields;
 
@@ -80,7 +81,7 @@ impl Reference {
     /// `GET /docs`.
     pub(crate) fn respond(&self, city: &ZonesConfig, request: &HeaderMap) -> Response {
         let places = Places::of(city, self.is_closed);
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         last.take_if(|(shown, _)| *shown != places);
         let render = || (places, Page::new(places.fill(&HTML), HeaderValue::from_static(POLICY)));
         last.get_or_insert_with(render).1.respond(request)

@@ -12,11 +12,12 @@
 //! most a tenth of its time writing: after a slow write, it collects ids for longer, within the limit of 100 ms.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use domain::keys::{self, DELIVERIES_INDEX, DELIVERIES_INDEX_MAX, DELIVERY_PREFIX};
 use kv_client::{Kv, KvError, Swap, Version};
+use parking_lot::Mutex;
 use rand::RngExt;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -57,7 +58,7 @@ struct Queue {
 impl IndexQueue {
     /// Never waits.
     pub(crate) fn push(&self, id: String) {
-        let mut ids = self.lock();
+        let mut ids = self.0.ids.lock();
         if ids.len() >= DELIVERIES_INDEX_MAX {
             ids.pop_front();
         }
@@ -67,17 +68,12 @@ impl IndexQueue {
     }
 
     fn waiting(&self) -> Vec<String> {
-        self.lock().iter().cloned().collect()
+        self.0.ids.lock().iter().cloned().collect()
     }
 
     fn remove(&self, written: &[String]) {
         let written: BTreeSet<&String> = written.iter().collect();
-        self.lock().retain(|id| !written.contains(id));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<String>> {
-        // Every operation leaves the queue consistent, so a poisoned lock is still good.
-        self.0.ids.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.ids.lock().retain(|id| !written.contains(id));
     }
 }
 

@@ -3,7 +3,7 @@
 //! Records are returned as they are stored, including fields that this code does not know.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use domain::keys::{self, DELIVERY_PREFIX, OPEN_PREFIX};
 use domain::order::REFERENCE_MAX_BYTES;
 use kv_api::RawValue;
 use kv_client::{Kv, KvError, Versioned};
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,7 @@ impl Listing {
 
     /// The shared read of the newest `limit` deliveries; `None` when there are too many different limits.
     fn shared_newest(&self, limit: usize) -> Option<Arc<Coalesced<Bytes>>> {
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.newest.lock();
         if !newest.contains_key(&limit) && newest.len() >= SHARED_LIMITS_MAX {
             return None;
         }

@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use service::auth::{Principal, Right};
 use service::http::route::{Route, delete, get, post};
-use service::http::{ApiError, Effect, Json, Path, Query, Warnings, body_text, detached, packed};
+use service::http::{ApiError, BodyFormat, Effect, Json, Path, Query, Warnings, body_text, detached};
 
 use super::body::parse_order;
 use super::listing::{Deliveries, ListQuery};
@@ -89,7 +89,7 @@ async fn create_delivery(
         let key = idempotency_key(&headers)?;
         let body = ORDER_BODY.read(body).await?;
         let sender = Sender::new(principal, &headers, &warnings)?;
-        let text = body_text(packed(&headers), &body, ORDER_MAX_BYTES)?;
+        let text = body_text(BodyFormat::of(&headers), &body, ORDER_MAX_BYTES)?;
         Ok::<_, ApiError>((key, sender, parse_order(&text, &warnings)?))
     };
     let (key, sender, order) = checked.await.inspect_err(|_| {

@@ -3,11 +3,12 @@
 //! Like everything on the bus, these messages may be lost. The KV is the source of truth.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bus::{Bus, Topic};
 use domain::events::DeliveryStatusChanged;
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::metrics::Metrics;
@@ -51,7 +52,7 @@ impl RecentEvents {
     fn add(&self, received: ReceivedEvent) {
         let label = ("type".to_owned(), received.event.kind.name().to_owned());
         self.counts.get_or_create(&vec![label]).inc();
-        let mut events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut events = self.events.lock();
         if events.len() >= RECENT_MAX {
             events.pop_front();
         }
@@ -60,7 +61,7 @@ impl RecentEvents {
 
     /// The newest `limit` events, newest first.
     pub(crate) fn newest(&self, limit: usize) -> Vec<ReceivedEvent> {
-        let events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.events.lock();
         events.iter().rev().take(limit).cloned().collect()
     }
 }

@@ -26,7 +26,7 @@ use domain::keys;
 use http::{HeaderMap, StatusCode};
 use service::auth::{KvAccess, Principal, Right, Role};
 use service::http::route::{delete, post};
-use service::http::{ApiError, Json, Path, Routes, Warnings, body_text, packed};
+use service::http::{ApiError, BodyFormat, Json, Path, Routes, Warnings, body_text};
 
 use self::accept::ReportResponse;
 pub(crate) use self::accept::Reports;
@@ -66,7 +66,7 @@ async fn report(
 ) -> Result<Json<ReportResponse>, ApiError> {
     check_sender(&principal, &id)?;
     let response = async {
-        let report = Report::parse(&body_text(packed(&headers), &body, 0)?, &warnings)?;
+        let report = Report::parse(&body_text(BodyFormat::of(&headers), &body, 0)?, &warnings)?;
         reports.accept(&id, &report, &warnings).await
     };
     let response = response.await;

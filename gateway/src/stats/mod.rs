@@ -12,12 +12,13 @@ mod parts;
 mod tally;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use domain::delivery::DeliveryStatus;
 use domain::keys;
 use kv_client::{Change, Kv};
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use service::http::ApiError;
@@ -89,12 +90,12 @@ impl Stats {
 
     /// Sets whether the feed is connected.
     pub(crate) fn set_followed(&self, is_followed: bool) {
-        self.lock_changes().is_followed = is_followed;
+        self.changes.lock().is_followed = is_followed;
     }
 
     /// The feed starts again and may have missed changes.
     pub(crate) fn feed_restarted(&self) {
-        *self.lock_changes() = Changes { has_gap: true, ..Changes::default() };
+        *self.changes.lock() = Changes { has_gap: true, ..Changes::default() };
     }
 
     /// Records a change of a delivery's record.
@@ -107,7 +108,7 @@ impl Stats {
 
     /// Records a delivery's current status; `None`: it was deleted.
     pub(crate) fn set_status(&self, id: &str, status: Option<DeliveryStatus>) {
-        let mut changes = self.lock_changes();
+        let mut changes = self.changes.lock();
         if changes.changed.len() >= CHANGES_MAX {
             changes.has_gap = true;
             changes.changed.clear();
@@ -131,7 +132,7 @@ impl Stats {
 
     /// The counts of the last refresh, if they are complete and the feed has reported nothing since.
     pub(crate) fn unchanged(&self) -> Option<Counts> {
-        let (tally, changes) = (self.tally.try_lock().ok()?, self.lock_changes());
+        let (tally, changes) = (self.tally.try_lock().ok()?, self.changes.lock());
         let is_unchanged = changes.is_followed && !changes.has_gap && changes.changed.is_empty();
         drop(changes);
         (is_unchanged && tally.is_idle()).then(|| tally.counts()).filter(|counts| counts.complete)
@@ -145,14 +146,9 @@ impl Stats {
     }
 
     fn take_changes(&self) -> Changes {
-        let mut changes = self.lock_changes();
+        let mut changes = self.changes.lock();
         let next = Changes { is_followed: changes.is_followed, ..Changes::default() };
         std::mem::replace(&mut *changes, next)
-    }
-
-    fn lock_changes(&self) -> MutexGuard<'_, Changes> {
-        // Every operation leaves the state consistent, so a poisoned lock is still good.
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use service::auth::Right;
 use service::http::route::{Route, delete, get, put};
-use service::http::{ApiError, Effect, FixedBody, Json, Query, Warnings, body_text, detached, packed};
+use service::http::{ApiError, BodyFormat, Effect, FixedBody, Json, Query, Warnings, body_text, detached};
 use tokio::time::timeout;
 
 use super::replace::{Change, blocking};
@@ -149,7 +149,7 @@ async fn set(
     body: Body,
 ) -> Result<Json<Report>, ApiError> {
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
-    body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
+    body_text(BodyFormat::of(&headers), &[], CITY_BODY.max_bytes)?;
     let options = Options { name: query.name, now: (zones.clock)() };
     let change = Change { is_dry_run: query.dry_run, is_reset: false, headers };
     let (report, findings) = detached(async move { upload(&zones, &change, body, options).await }).await?;

@@ -1,6 +1,8 @@
 //! A worker's latest result: written by the worker, read for `/cluster`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Clones share the content.
 #[derive(Debug, Clone, Default)]
@@ -13,15 +15,10 @@ impl<T: Clone> Report<T> {
 
     /// A copy of the content.
     pub(crate) fn snapshot(&self) -> T {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut T)) {
-        change(&mut self.lock());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, T> {
-        // These counts are only displayed. After a panic, a number is slightly off at worst.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        change(&mut self.0.lock());
     }
 }

@@ -1,8 +1,9 @@
 //! The progress of a ring change: written by the kvfront that drives it, and reported by all.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kv_api::PhaseSeen;
+use parking_lot::Mutex;
 use register::reconfiguration::Document;
 use serde::{Deserialize, Serialize};
 
@@ -72,15 +73,15 @@ impl SharedProgress {
     }
 
     pub(crate) fn snapshot(&self) -> Progress {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 
     pub(crate) fn is_cleaning_up(&self) -> bool {
-        self.lock().tidying
+        self.0.lock().tidying
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut Progress)) {
-        change(&mut self.lock());
+        change(&mut self.0.lock());
     }
 
     /// Sets or clears the reason why the change is blocked.
@@ -99,11 +100,6 @@ impl SharedProgress {
                 ..published
             };
         });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Progress> {
-        // After a panic, a number is slightly off at worst.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

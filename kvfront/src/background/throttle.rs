@@ -1,8 +1,8 @@
 //! A token bucket that limits the keys per second of background work, so that clients keep most of the nodes' capacity.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use service::Heartbeat;
 use tokio::time::{Instant, sleep_until};
 
@@ -53,7 +53,7 @@ impl Throttle {
 
     /// Reserves the next free span of time, and returns its beginning.
     fn reserve(&self, now: Instant, span: Duration) -> Instant {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         let at = (*next).max(now.checked_sub(BURST).unwrap_or(now));
         *next = at + span;
         at

@@ -1,8 +1,9 @@
 //! The current [`Coordinator`], which is replaced with each new ring document, and the CAS that chooses the next document.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use register::command::Answer;
 use register::paxos::proposer::{Consistency, Outcome};
 use register::reconfiguration::Document;
@@ -44,7 +45,7 @@ impl CoordinatorHandle {
         if !coordinator.is_outdated() {
             return coordinator;
         }
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write();
         if current.is_outdated() {
             *current = Arc::new(current.latest());
             self.rf.store(current.ring.rf(), Ordering::Relaxed);
@@ -54,7 +55,7 @@ impl CoordinatorHandle {
 
     fn with<T>(&self, read: impl FnOnce(&Arc<Coordinator>) -> T) -> T {
         // A single assignment cannot be left half done.
-        read(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+        read(&self.current.read())
     }
 
     /// The clock, which all documents share.

@@ -2,9 +2,10 @@
 //! [`register::paxos::proposer::key_queue`] has the rules; this module lets tasks wait in the queues.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use register::Key;
 use register::command::Answer;
 use register::paxos::proposer::Operation;
@@ -58,13 +59,13 @@ pub(crate) struct Turn {
 impl KeyQueues {
     /// Takes a turn at `key`, [shared](key_queue::can_share_turn) or not. `None` if the write has to wait.
     pub(crate) fn begin(self: &Arc<Self>, key: &Key, can_share: bool) -> Option<Turn> {
-        let start = self.lock().begin(key, can_share)?;
+        let start = self.queues.lock().begin(key, can_share)?;
         Some(self.turn(key, start))
     }
 
     /// Takes a turn at `key` for a blind write, which later ones may join. `None` if it has to wait.
     pub(crate) fn begin_shared(self: &Arc<Self>, key: &Key) -> Option<Turn> {
-        let start = self.lock().begin_shared(key)?;
+        let start = self.queues.lock().begin_shared(key)?;
         Some(self.turn(key, start))
     }
 
@@ -80,7 +81,7 @@ impl KeyQueues {
             return Some(WaitResult::Turn(turn));
         }
         let (sender, mut result) = oneshot::channel();
-        if let Some(start) = self.lock().join(key, change, || sender) {
+        if let Some(start) = self.queues.lock().join(key, change, || sender) {
             return Some(WaitResult::Turn(self.turn(key, start)));
         }
         match timeout(max_wait, &mut result).await {
@@ -99,13 +100,13 @@ impl KeyQueues {
 
     fn wake_next(self: &Arc<Self>, key: &Key, ended: Option<&Operation>) {
         loop {
-            let Some((next, start)) = self.lock().next(key, ended) else {
+            let Some((next, start)) = self.queues.lock().next(key, ended) else {
                 return;
             };
             if let Err(WaitResult::Turn(mut unwanted)) = next.send(WaitResult::Turn(self.turn(key, start))) {
                 // This change has stopped waiting. If no other change has a turn now, the next iteration picks another.
                 unwanted.passed = true;
-                let _ = self.lock().leave(key);
+                let _ = self.queues.lock().leave(key);
             }
         }
     }
@@ -124,15 +125,10 @@ impl KeyQueues {
     }
 
     fn release(self: &Arc<Self>, key: &Key, hold: Hold) {
-        let is_unclaimed = self.lock().release(key, hold);
+        let is_unclaimed = self.queues.lock().release(key, hold);
         if is_unclaimed {
             self.wake_next(key, None);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, key_queue::KeyQueues<oneshot::Sender<WaitResult>>> {
-        // The queues are consistent after every statement.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -145,7 +141,7 @@ impl Turn {
     /// Passes the turn on after `operation`, and rejects the queued writes whose conditions fail on its result.
     pub(crate) fn end(mut self, operation: &Operation) -> Option<Rejections> {
         let is_gone = oneshot::Sender::is_closed;
-        let rejected = self.key_queues.lock().take_rejected(&self.key, self.start, operation, is_gone);
+        let rejected = self.key_queues.queues.lock().take_rejected(&self.key, self.start, operation, is_gone);
         let rejections = (!rejected.is_empty()).then(|| {
             let (responding, rejections) = mpsc::channel(1);
             for (waiting, answer) in rejected {
@@ -154,10 +150,10 @@ impl Turn {
             }
             Rejections(rejections)
         });
-        let is_due = self.key_queues.lock().leave(&self.key);
+        let is_due = self.key_queues.queues.lock().leave(&self.key);
         self.left = true;
         if is_due {
-            let hold = self.key_queues.lock().hold(&self.key, operation);
+            let hold = self.key_queues.queues.lock().hold(&self.key, operation);
             match hold {
                 Some(hold) => self.key_queues.release_soon(&self.key, hold),
                 None => self.key_queues.wake_next(&self.key, Some(operation)),
@@ -171,7 +167,7 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if !self.passed && (self.left || self.key_queues.lock().leave(&self.key)) {
+        if !self.passed && (self.left || self.key_queues.queues.lock().leave(&self.key)) {
             self.key_queues.wake_next(&self.key, None);
         }
     }

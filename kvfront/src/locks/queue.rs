@@ -1,8 +1,9 @@
 //! The FIFO queue of one lock's waiters in this kvfront. Only its head contacts the store, so a release causes one attempt per kvfront.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use register::State;
 use register::command::LockHolder;
 use tokio::sync::{OwnedMutexGuard, watch};
@@ -119,7 +120,7 @@ impl WaitQueue {
 
     pub(super) fn history(&self) -> MutexGuard<'_, History> {
         // Nothing panics while it is held.
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 }
 

@@ -1,10 +1,11 @@
 //! All acquisitions that wait in this kvfront: their limit, their queues, and the subscription that wakes them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kv_api::LockAnswer;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::{HlcTime, Key, RequestId, State};
@@ -97,7 +98,7 @@ impl Waiters {
 
     /// `None` if too many are waiting.
     pub(super) fn enter(self: &Arc<Self>, key: Key, request: RequestId) -> Option<QueueEntry> {
-        let mut queues = self.queues();
+        let mut queues = self.queues.lock();
         if queues.waiters >= self.max {
             return None;
         }
@@ -117,7 +118,7 @@ impl Waiters {
 
     /// Starts the subscription unless it runs. An acquisition that is alone and finds its lock free never needs it.
     pub(super) fn subscribe(self: &Arc<Self>) {
-        if std::mem::replace(&mut self.queues().is_subscribed, true) {
+        if std::mem::replace(&mut self.queues.lock().is_subscribed, true) {
             return;
         }
         let waiters = Arc::clone(self);
@@ -134,7 +135,7 @@ impl Waiters {
     async fn unsubscribe_when_idle(&self) {
         loop {
             sleep(LINGER).await;
-            let mut queues = self.queues();
+            let mut queues = self.queues.lock();
             if queues.waiters == 0 && queues.last_left.elapsed() >= LINGER {
                 queues.is_subscribed = false;
                 return;
@@ -143,31 +144,26 @@ impl Waiters {
     }
 
     pub(super) fn subscribed_at(&self) -> HlcTime {
-        self.queues().subscribed_at
-    }
-
-    fn queues(&self) -> MutexGuard<'_, WaitQueues> {
-        // Nothing panics while it is held.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().subscribed_at
     }
 }
 
 impl Listener for Waiters {
     fn started(&self) {
-        self.queues().subscribed_at = self.ops.engine.clocks().tick();
+        self.queues.lock().subscribed_at = self.ops.engine.clocks().tick();
         // A lock may have been released between its rejection and now.
         self.missed();
     }
 
     fn changed(&self, key: &Key, state: &State) {
-        let queue = self.queues().by_lock.get(key).map(|(queue, _)| Arc::clone(queue));
+        let queue = self.queues.lock().by_lock.get(key).map(|(queue, _)| Arc::clone(queue));
         if let Some(queue) = queue {
             queue.changed(state, self.ops.engine.clocks().now_unix_ms());
         }
     }
 
     fn missed(&self) {
-        for (queue, _) in self.queues().by_lock.values() {
+        for (queue, _) in self.queues.lock().by_lock.values() {
             queue.check_now();
         }
     }
@@ -176,7 +172,7 @@ impl Listener for Waiters {
 impl Drop for QueueEntry {
     fn drop(&mut self) {
         self.queue.history().forget(self.request);
-        let mut queues = self.waiters.queues();
+        let mut queues = self.waiters.queues.lock();
         (queues.waiters, queues.last_left) = (queues.waiters - 1, Instant::now());
         self.waiters.waiting.dec();
         if let Some((_, waiters)) = queues.by_lock.get_mut(&self.key) {

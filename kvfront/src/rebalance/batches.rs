@@ -1,10 +1,11 @@
 //! Processes keys in small, evenly spaced batches, so that rebalancing adds little latency to client requests.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
 use register::Key;
 use register::timing::RepairPace;
 use service::Heartbeat;
@@ -141,7 +142,7 @@ impl Batches {
 
     /// Adapts to a batch that took this long in a window of `in_flight` keys.
     fn resize(&self, largest_bytes: usize, in_flight: usize, took: Duration) {
-        let mut pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pace = self.pace.lock();
         pace.record((in_flight * largest_bytes) as u64, millis(took));
         let link_capacity = usize::try_from(pace.bytes()).unwrap_or(usize::MAX) / largest_bytes.max(1);
         let keys_in = |span| self.throttle.tokens_in(span).saturating_mul(self.keys_per_token as usize);
@@ -166,11 +167,11 @@ mod tests {
         let batches = Batches::new(Arc::new(Throttle::new(2_000)), beat, 1);
         let (sizes, started) = (Mutex::new(Vec::new()), Instant::now());
         let work = |batch: Vec<u32>| {
-            sizes.lock().unwrap().push(batch.len());
+            sizes.lock().push(batch.len());
             std::future::ready(KeyCounts { largest_bytes: value_bytes, ..KeyCounts::default() })
         };
         batches.run((0..2_000).collect(), work, || false).await.unwrap();
-        (sizes.into_inner().unwrap(), started.elapsed())
+        (sizes.into_inner(), started.elapsed())
     }
 
     #[tokio::test(start_paused = true)]

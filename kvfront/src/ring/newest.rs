@@ -1,8 +1,9 @@
 //! The ring of the newest known *document* (versioned cluster configuration). It never moves to an older one or to another cluster.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use register::reconfiguration::{Document, Layout, Stage};
 use tokio::sync::watch;
 
@@ -117,7 +118,7 @@ impl NewestRing {
 
     /// Like [`Self::offer`], for the document that the nodes of `BACKENDS` have [elected](super::seeds::elect).
     pub(crate) fn join(&self, document: &Document) {
-        let mut settings = self.lock();
+        let mut settings = self.settings.lock();
         if self.get().document().is_followed_by(document) {
             self.publish(&mut settings, document.clone());
         }
@@ -125,7 +126,7 @@ impl NewestRing {
 
     /// From now on this node is reached at the document's URL, whatever `BACKENDS` says.
     pub(crate) fn drop_override(&self, backend: &Backend) {
-        let mut settings = self.lock();
+        let mut settings = self.settings.lock();
         let ring = self.get();
         if ring.backends().contains(backend) && settings.overrides.remove(backend) {
             tracing::warn!(node = %backend, "the node is not at its URL in BACKENDS; the ring's URL is used");
@@ -142,11 +143,6 @@ impl NewestRing {
             }),
             Err(error) => tracing::error!(number, %error, "a ring document cannot be used"),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Settings> {
-        // The settings are consistent after every statement.
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,10 +3,11 @@
 //! A range is cached in steps. Its first scan is only noted, as most pages of a long listing are never read again. Later scans keep
 //! the pages. The response is kept once all of them have been confirmed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lru::LruCache;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -114,13 +115,13 @@ impl ScanCache {
 
     /// `None` unless the range was scanned recently.
     pub(super) fn get(&self, key: &RoundKey) -> Option<Arc<CachedRound>> {
-        self.lock().rounds.get(key).cloned()
+        self.entries.lock().rounds.get(key).cloned()
     }
 
     /// Caches a round. Without one, or if it is too large, the range is only noted.
     pub(super) fn put(&self, key: RoundKey, round: Option<CachedRound>) {
         let round = round.filter(|round| round.bytes <= self.max_bytes / ENTRY_DIVISOR).unwrap_or_default();
-        let mut entries = self.lock();
+        let mut entries = self.entries.lock();
         entries.bytes += round.bytes;
         let replaced = entries.rounds.put(key, Arc::new(round));
         entries.bytes -= replaced.map_or(0, |round| round.bytes);
@@ -137,10 +138,6 @@ impl ScanCache {
         let PageCounts { confirmed, sent } = counts(pages);
         self.hits.inc_by(confirmed as u64);
         self.misses.inc_by(sent as u64);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

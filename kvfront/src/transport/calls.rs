@@ -1,13 +1,13 @@
 //! Unbatched calls to a node: pages of records, Merkle hashes and membership requests. A connection carries one at a time, and all are
 //! idempotent.
 
-use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
 use kv_api::{HINTS_HEADER, NodeReport};
+use parking_lot::Mutex;
 use register::damage::LIST_DAMAGED;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
@@ -28,7 +28,6 @@ use super::older_nodes::STATUS_QUERY;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request, postcard_response};
 use super::route::Route;
-use super::send_queue::lock;
 use super::state::{Event, SelfReport};
 use crate::clocks::millis;
 
@@ -273,7 +272,7 @@ impl Node {
         fetch: impl Fn(u32, Timeouts) -> F,
         records: fn(&R) -> usize,
     ) -> Result<Received<R>, PostError> {
-        let mut limit = wanted.min(u32::try_from(lock(window).size()).unwrap_or(u32::MAX));
+        let mut limit = wanted.min(u32::try_from(window.lock().size()).unwrap_or(u32::MAX));
         loop {
             let body = if limit > 1 { PAGE_BODY_TIMEOUT } else { Timeouts::SHORT.body };
             match fetch(limit, Timeouts { body, ..Timeouts::SHORT }).await {
@@ -282,7 +281,7 @@ impl Node {
                     self.downlink.record(None, bytes / count.max(1));
                     let round_trip_ms = self.state().link.timing.typical_ms(Access::Read).unwrap_or(0);
                     let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(page.took) };
-                    lock(window).record(count as u64, took_ms, PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS));
+                    window.lock().record(count as u64, took_ms, PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS));
                     return Ok(page);
                 }
                 Err(error) => {
@@ -297,7 +296,7 @@ impl Node {
                     if !is_too_large || limit <= 1 {
                         return Err(error);
                     }
-                    lock(window).reset();
+                    window.lock().reset();
                     limit = 1;
                 }
             }
@@ -313,9 +312,9 @@ impl Node {
             Route::Disk | Route::Damage => None,
             _ => Some(self.turn(&self.background_calls, &request).await?),
         };
-        let mut slot = lock(&self.idle_connections).pop();
+        let mut slot = self.idle_connections.lock().pop();
         let result = self.request(&mut slot, request).await;
-        lock(&self.idle_connections).extend(slot);
+        self.idle_connections.lock().extend(slot);
         result
     }
 

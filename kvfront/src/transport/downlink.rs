@@ -3,13 +3,12 @@
 //! Nothing here applies while responses arrive quickly.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use lru::LruCache;
+use parking_lot::Mutex;
 use register::Key;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-use super::send_queue::lock;
 
 /// The bytes that operations may fetch at a time: 0.4 s at 10 Mbit/s. A larger value is fetched alone.
 const FETCHED_BYTES: u32 = 512 << 10;
@@ -40,7 +39,7 @@ impl Downlink {
 
     /// Remembers the size of a value that a node has sent.
     pub(super) fn record(&self, key: Option<&Key>, bytes: usize) {
-        let mut sizes = lock(&self.sizes);
+        let mut sizes = self.sizes.lock();
         sizes.recent = bytes.max(sizes.recent / 2);
         if let Some(key) = key {
             sizes.by_key.put(key.clone(), bytes);
@@ -49,7 +48,7 @@ impl Downlink {
 
     /// The last size of a key's value. An unknown one counts as empty or, with `may_guess`, like the recent ones.
     pub(super) fn size_of(&self, key: &Key, may_guess: bool) -> usize {
-        let mut sizes = lock(&self.sizes);
+        let mut sizes = self.sizes.lock();
         let guess = if may_guess { sizes.recent } else { 0 };
         sizes.by_key.get(key).copied().unwrap_or(guess)
     }

@@ -1,17 +1,17 @@
 //! The target of a [request](super::request). It holds the node's [state](super::state), and publishes its view.
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http_client::Credentials;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::connection::Connection;
 use super::link::Link;
-use super::send_queue::lock;
 use super::state::{Event, KnownState};
 use super::view::{Contact, Lifecycle, NodeView};
 use crate::clocks::Clocks;
@@ -61,16 +61,16 @@ impl Endpoint {
 
     /// The state is locked until the result is dropped.
     pub(super) fn state(&self) -> impl Deref<Target = KnownState> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Records a measurement, which changes no view.
     pub(super) fn measure(&self, record: impl FnOnce(&mut Link)) {
-        record(&mut lock(&self.state).link);
+        record(&mut self.state.lock().link);
     }
 
     pub(super) fn apply(&self, event: Event<'_>) -> Change {
-        let (mut state, now) = (lock(&self.state), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let (before, wakes_workers) = (self.view(), state.apply(event, now));
         let after = state.view();
         self.view.store(after.to_bits(), Ordering::Relaxed);
@@ -96,7 +96,7 @@ impl Endpoint {
 
     /// Closes the connection, so that the next call resolves the name again.
     pub(super) fn disconnect(&self) {
-        *lock(&self.ring_connection) = None;
+        *self.ring_connection.lock() = None;
     }
 
     /// Whether the node is suspected or skewed, or has served no read for `silence`. Only reads show the time of the link alone.

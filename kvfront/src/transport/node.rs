@@ -1,10 +1,11 @@
 //! One node of the ring: its send queues, the limits of its calls, and what this kvfront knows of it.
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use register::message::RingReply;
 use register::timing::Window;
 use register::{Epoch, Standing};

@@ -21,7 +21,6 @@ use super::post_error::PostError;
 use super::request::{NodeResponse, Request};
 use super::ring_results::{RingCallError, RingReport, no_kvstore};
 use super::route::{Route, Rule};
-use super::send_queue::lock;
 use super::state::Event;
 
 /// Whether the node has complied.
@@ -70,9 +69,9 @@ impl Endpoint {
     ) -> Result<R, RingCallError> {
         let timeouts = Timeouts::long(if writes { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT });
         let request = Request::new(route, Epoch::default(), encode(message)?, timeouts);
-        let mut slot = lock(&self.ring_connection).take();
+        let mut slot = self.ring_connection.lock().take();
         let received = self.request(member, &mut slot, request).await?;
-        *lock(&self.ring_connection) = slot;
+        *self.ring_connection.lock() = slot;
         Ok(received.reply)
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kv_http::SetAside;
+use parking_lot::Mutex;
 use register::HlcTime;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{ChangesReply, List, RingReply};
@@ -19,7 +20,6 @@ use tokio::time::{Instant, sleep};
 use super::Transport;
 use super::changes::{ChangesClient, FeedRange};
 use super::expired::ExpiredClient;
-use super::send_queue::lock;
 use super::state::{Event, RECONNECT_PAUSE};
 use super::tests::{listener, read_request, response, transport_to};
 use crate::metrics::NODE_CALLS;
@@ -93,7 +93,7 @@ impl ScriptedNode {
                     response(&mut stream, &postcard::from_bytes(&body).unwrap()).await;
                     continue;
                 }
-                lock(&log).push((call.to_owned(), stream.peer_addr().unwrap()));
+                log.lock().push((call.to_owned(), stream.peer_addr().unwrap()));
                 let Some((status, body)) = script(call) else { return };
                 let head = format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n", body.len());
                 stream.write_all(&[head.into_bytes(), body].concat()).await.unwrap();
@@ -112,7 +112,7 @@ impl ScriptedNode {
     }
 
     fn calls(&self) -> Vec<String> {
-        lock(&self.requests).iter().map(|(call, _)| call.clone()).collect()
+        self.requests.lock().iter().map(|(call, _)| call.clone()).collect()
     }
 }
 
@@ -284,7 +284,7 @@ async fn a_lost_request_retires_the_idle_connections() {
         }
         feed.poll(&node.transport, 0, FEED).await.unwrap();
         node.transport.fetch_ring(0).await.unwrap();
-        let senders: BTreeSet<_> = lock(&node.requests).iter().map(|(_, sender)| *sender).collect();
+        let senders: BTreeSet<_> = node.requests.lock().iter().map(|(_, sender)| *sender).collect();
         assert_eq!(senders.len(), connections);
     }
 }

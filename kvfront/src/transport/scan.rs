@@ -16,7 +16,6 @@ use super::post_error::DecodeError;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request};
 use super::route::Route;
-use super::send_queue::lock;
 
 /// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
 const SCAN_RECORD_MIN_BYTES: usize = 20;
@@ -155,7 +154,7 @@ impl ScanPage {
 impl Transport {
     /// The most records that a page of this node has at present.
     pub(crate) fn scan_limit(&self, node: usize) -> usize {
-        usize::try_from(lock(&self.nodes[node].scan_records).size()).unwrap_or(usize::MAX)
+        usize::try_from(self.nodes[node].scan_records.lock().size()).unwrap_or(usize::MAX)
     }
 
     /// Requests one page of a scan, of at most `limit` records. It has the records of `cached`, an earlier page of the same range, if the

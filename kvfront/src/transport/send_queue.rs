@@ -3,8 +3,9 @@
 //! Each message that was queued gets exactly one event back, whatever happens to the lane that carries it.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use register::paxos::proposer::Event;
 use register::{Epoch, Key, Reply, Request};
 use tokio::sync::Notify;
@@ -43,7 +44,7 @@ impl Mailbox {
     }
 
     fn add(&self, of: u32, event: Event) {
-        lock(&self.events).push((of, event));
+        self.events.lock().push((of, event));
     }
 
     fn wake(&self) {
@@ -60,7 +61,7 @@ impl Mailbox {
     /// Waits for an event, then moves all into the empty `events`, each with the number of its operation. Cancel-safe; for one task at a time.
     pub(crate) async fn take_into(&self, events: &mut Vec<(u32, Event)>) {
         loop {
-            std::mem::swap(&mut *lock(&self.events), events);
+            std::mem::swap(&mut *self.events.lock(), events);
             if !events.is_empty() {
                 return;
             }
@@ -191,7 +192,7 @@ impl Queue {
     pub(super) fn push_all(&self, pending: &mut Vec<Pending>) {
         let mut rejected = Vec::new();
         let (waiting, was_idle) = {
-            let mut inner = lock(&self.inner);
+            let mut inner = self.inner.lock();
             for pending in pending.drain(..) {
                 if inner.waiting.len() < QUEUE_MAX_REQUESTS && inner.bytes + pending.cost <= QUEUE_MAX_BYTES {
                     inner.bytes += pending.cost;
@@ -249,7 +250,7 @@ impl Queue {
 
     /// Returns the messages to send, the expired ones, and the number that remain.
     fn take_now(&self, at_least: usize, max_requests: usize, now: Instant) -> (Vec<Pending>, Vec<Pending>, usize) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         if inner.waiting.len() < at_least {
             inner.is_idle |= at_least == 1;
             return (Vec::new(), Vec::new(), 0);
@@ -277,7 +278,7 @@ impl Queue {
 
     /// The number of queued messages.
     pub(super) fn len(&self) -> usize {
-        lock(&self.inner).waiting.len()
+        self.inner.lock().waiting.len()
     }
 }
 
@@ -287,9 +288,4 @@ async fn yield_to_ready_tasks() {
     for _ in 0..4 {
         tokio::task::yield_now().await;
     }
-}
-
-/// Ignores poisoning: the data behind these mutexes is consistent after every statement.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,15 +3,15 @@
 //! Thousands need them at once after a kvfront or a node has restarted. So requests are queued, and their pages are cached.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use register::message::{AcceptedChange, List};
 use register::{Key, Standing};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::locked;
 use super::position::Cursor;
 use super::tail::{Batch, KEPT_FOR};
 use crate::coordinator::Coordinator;
@@ -86,7 +86,7 @@ impl Backlog {
 
     /// The next changes of a prefix, if a cached page has them.
     pub(super) fn cached(&self, prefix: &Key, cursor: Cursor) -> Option<FetchResult> {
-        let page = locked(&self.pages).iter().rfind(|page| page.covers(cursor)).cloned()?;
+        let page = self.pages.lock().iter().rfind(|page| page.covers(cursor)).cloned()?;
         Some(page.read(prefix, cursor))
     }
 
@@ -136,7 +136,7 @@ impl Backlog {
             received: Instant::now(),
         });
         if page.covers(cursor) {
-            locked(&self.pages).push_back(Arc::clone(&page));
+            self.pages.lock().push_back(Arc::clone(&page));
             self.trim();
         }
         Some(page.read(prefix, cursor))
@@ -144,7 +144,7 @@ impl Backlog {
 
     /// Drops the oldest pages while there are too many, or they are too old.
     pub(super) fn trim(&self) {
-        let mut pages = locked(&self.pages);
+        let mut pages = self.pages.lock();
         let mut bytes: usize = pages.iter().map(|page| page.bytes).sum();
         while let Some(oldest) = pages.front()
             && (pages.len() > MAX_PAGES

@@ -7,18 +7,19 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use futures_util::Stream;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
+use super::WatcherLimit;
 use super::memory::WatchMemory;
 use super::outage::{END_AFTER, Outage};
-use super::{WatcherLimit, locked};
 use crate::metrics::CoordinatorMetrics;
 
 /// A queue is full with this many chunks.
@@ -102,12 +103,12 @@ impl Clients {
     /// Ends the streams of all stalled clients.
     fn shed(&self) {
         let now = Instant::now();
-        match &mut *locked(&self.shed_at) {
+        match &mut *self.shed_at.lock() {
             due if now < *due => return,
             due => *due = now + SHED_EVERY,
         }
-        for queue in locked(&self.queues).values() {
-            let mut queue = locked(queue);
+        for queue in self.queues.lock().values() {
+            let mut queue = queue.lock();
             // With a permit, the response is waiting for a processor and not for its client.
             if queue.wake_permit.is_none()
                 && queue.chunks.front().is_some_and(|(since, _)| now - *since >= STALLED_AFTER)
@@ -121,8 +122,8 @@ impl Clients {
     /// Takes the result of a check for a quorum. A lasting [outage](super::outage) ends all streams.
     pub(crate) fn record_quorum(&self, has_quorum: bool) {
         if self.outage.record(has_quorum) >= END_AFTER {
-            for queue in locked(&self.queues).values() {
-                let mut queue = locked(queue);
+            for queue in self.queues.lock().values() {
+                let mut queue = queue.lock();
                 queue.finish();
                 queue.wake_producer();
             }
@@ -141,7 +142,7 @@ impl Clients {
         };
         self.metrics.watch_opened();
         let client = Client { queue: Arc::default(), all: Arc::clone(self) };
-        let mut queues = locked(&self.queues);
+        let mut queues = self.queues.lock();
         let number = queues.last_key_value().map_or(0, |(last, _)| last + 1);
         queues.insert(number, Arc::clone(&client.queue));
         let events = Events { number, queue: Arc::clone(&client.queue), all: Arc::clone(self), _slot: slot };
@@ -214,21 +215,21 @@ pub(crate) struct Client {
 impl Client {
     /// Notifies `producer` when a full queue has room again, and when the client disconnects.
     pub(crate) fn report_to(&self, producer: &Arc<Notify>) {
-        locked(&self.queue).producer = Some(Arc::clone(producer));
+        self.queue.lock().producer = Some(Arc::clone(producer));
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        locked(&self.queue).is_full()
+        self.queue.lock().is_full()
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        locked(&self.queue).is_closed
+        self.queue.lock().is_closed
     }
 
     /// Queues whole events. The caller checks [`Self::is_full`] first.
     pub(crate) async fn push(&self, chunk: Bytes) {
         let permit = Arc::clone(&self.all.wake_permits).acquire_owned().await.ok();
-        let mut queue = locked(&self.queue);
+        let mut queue = self.queue.lock();
         if queue.is_closed {
             return;
         }
@@ -247,7 +248,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        locked(&self.queue).finish();
+        self.queue.lock().finish();
     }
 }
 
@@ -265,7 +266,7 @@ impl Stream for Events {
     type Item = Bytes;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        let mut queue = locked(&self.queue);
+        let mut queue = self.queue.lock();
         queue.wake_permit = None;
         if let Some(piece) = queue.next_piece() {
             return Poll::Ready(Some(piece));
@@ -281,8 +282,8 @@ impl Stream for Events {
 
 impl Drop for Events {
     fn drop(&mut self) {
-        locked(&self.all.queues).remove(&self.number);
-        let mut queue = locked(&self.queue);
+        self.all.queues.lock().remove(&self.number);
+        let mut queue = self.queue.lock();
         if queue.is_full() {
             self.all.metrics.watcher_dropped();
         }

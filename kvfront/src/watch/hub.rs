@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, TryFutureExt};
+use parking_lot::Mutex;
 use register::Key;
 use service::{Heartbeat, Shutdown, Tasks};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -17,7 +18,7 @@ use super::feeds::{AwaitedNodes, Feeds};
 use super::outage::REJECT_AFTER;
 use super::topic::{Start, Topic};
 use super::watcher::Watcher;
-use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
+use super::{Client, Clients, Listener, Position, WatcherLimit};
 use crate::coordinator::CoordinatorHandle;
 use crate::model::response::OpError;
 
@@ -111,16 +112,14 @@ impl Hub {
     }
 
     fn join(self: &Arc<Self>, client: Client, prefix: Key, start: Start) {
-        let mut topics = locked(&self.topics);
+        let mut topics = self.topics.lock();
         let inbox = topics.entry(prefix).or_insert_with_key(|prefix| {
             let inbox = Inbox::default();
             let (hub, prefix) = (Arc::clone(self), prefix.clone());
             let serve = Arc::clone(self).serve(prefix.clone(), Arc::clone(&inbox.wake));
             // After a panic, the clients that reconnect need a new task.
             tokio::spawn(
-                AssertUnwindSafe(serve)
-                    .catch_unwind()
-                    .unwrap_or_else(move |_| drop(locked(&hub.topics).remove(&prefix))),
+                AssertUnwindSafe(serve).catch_unwind().unwrap_or_else(move |_| drop(hub.topics.lock().remove(&prefix))),
             );
             inbox
         });
@@ -137,7 +136,7 @@ impl Hub {
             tokio::select! {
                 () = topic.wait() => {}
                 () = stop.stopped() => {
-                    locked(&self.topics).remove(&prefix);
+                    self.topics.lock().remove(&prefix);
                     return;
                 }
             }
@@ -149,7 +148,7 @@ impl Hub {
 
     /// A topic's new clients. `None` if it has no clients at all; it is then removed under the same lock, so that none is left behind.
     fn take_arrivals(&self, prefix: &Key, topic: &Topic) -> Option<Vec<(Start, Client)>> {
-        let mut topics = locked(&self.topics);
+        let mut topics = self.topics.lock();
         let arrivals = std::mem::take(&mut topics.get_mut(prefix)?.arrivals);
         if arrivals.is_empty() && topic.is_empty() {
             topics.remove(prefix);

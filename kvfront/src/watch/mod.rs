@@ -35,7 +35,6 @@ mod tests;
 mod topic;
 mod watcher;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub(crate) use client::{Client, Clients};
@@ -47,8 +46,3 @@ pub(crate) use sink::Listener;
 
 /// Something is sent at least this often, so that both sides know that the other is there, and where to resume.
 pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_secs(10);
-
-/// Locks data that is consistent after every change, so that poisoning does not matter.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

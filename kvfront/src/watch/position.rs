@@ -1,7 +1,6 @@
 //! A watcher's resume token: the text of an event's `id:`, which clients pass back as `after=`.
 
 use std::fmt;
-use std::fmt::Write;
 use std::str::FromStr;
 
 use register::{Ballot, HlcTime};
@@ -76,11 +75,7 @@ impl fmt::Display for Position {
                 .map_err(|_| fmt::Error)?;
         }
         f.write_str(FORMAT)?;
-        let mut text = String::with_capacity(bytes.len() * 2);
-        for byte in bytes {
-            write!(text, "{byte:02x}")?;
-        }
-        f.write_str(&text)
+        f.write_str(&base16ct::lower::encode_string(&bytes))
     }
 }
 
@@ -90,16 +85,7 @@ impl FromStr for Position {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let digits =
             text.strip_prefix(FORMAT).filter(|digits| digits.len() <= MAX_TEXT_BYTES).ok_or(ParsePositionError)?;
-        let bytes = digits
-            .as_bytes()
-            .chunks(2)
-            .map(|pair| {
-                let is_byte = pair.len() == 2 && pair.iter().all(u8::is_ascii_hexdigit);
-                let pair = std::str::from_utf8(pair).ok().filter(|_| is_byte)?;
-                u8::from_str_radix(pair, 16).ok()
-            })
-            .collect::<Option<Vec<u8>>>()
-            .ok_or(ParsePositionError)?;
+        let bytes = base16ct::mixed::decode_vec(digits).map_err(|_| ParsePositionError)?;
         decode(&bytes).ok_or(ParsePositionError)
     }
 }

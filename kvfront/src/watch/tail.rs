@@ -3,10 +3,11 @@
 //! They are indexed by watched prefix, so a watcher is neither woken by the changes of other keys nor has to read past them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kv_api::FeedRun;
+use parking_lot::Mutex;
 use register::message::AcceptedChange;
 use register::{HlcTime, Key, Standing};
 use service::Shutdown;
@@ -14,9 +15,9 @@ use service::clock::backoff::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::PrefixMap;
 use super::pace::Pace;
 use super::position::Cursor;
-use super::{PrefixMap, locked};
 use crate::coordinator::Coordinator;
 use crate::transport::changes::{ChangesClient, FeedRange, Polled, SentAt};
 
@@ -169,7 +170,7 @@ impl Tail {
 
     /// Notifies `wake` of each change of a prefix, and when the log restarts.
     pub(super) fn subscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
-        let State { log, watched } = &mut *locked(&self.state);
+        let State { log, watched } = &mut *self.state.lock();
         let watched = watched.get_or_insert_with(prefix.as_text(), || Watched {
             after: log.as_ref().map_or(0, |log| log.commit),
             ..Watched::default()
@@ -179,7 +180,7 @@ impl Tail {
 
     /// Undoes one [`Self::subscribe`].
     pub(super) fn unsubscribe(&self, prefix: &Key, wake: &Arc<Notify>) {
-        let watched = &mut locked(&self.state).watched;
+        let watched = &mut self.state.lock().watched;
         if let Some(Watched { subscribers, .. }) = watched.get_mut(prefix.as_text())
             && let Some(index) = subscribers.iter().position(|other| Arc::ptr_eq(other, wake))
         {
@@ -191,14 +192,14 @@ impl Tail {
     }
 
     pub(super) fn wake_all(&self) {
-        for (_, watched) in locked(&self.state).watched.iter_mut() {
+        for (_, watched) in self.state.lock().watched.iter_mut() {
             watched.wake();
         }
     }
 
     /// The changes of a prefix after `cursor`.
     pub(super) fn after(&self, prefix: &Key, cursor: Option<Cursor>) -> TailRead {
-        let State { log: Some(log), watched } = &mut *locked(&self.state) else {
+        let State { log: Some(log), watched } = &mut *self.state.lock() else {
             return TailRead::Unknown;
         };
         let end = log.end();
@@ -224,12 +225,12 @@ impl Tail {
 
     /// The cursor after the last received commit.
     pub(super) fn end(&self) -> Option<Cursor> {
-        locked(&self.state).log.as_ref().map(Log::end)
+        self.state.lock().log.as_ref().map(Log::end)
     }
 
     /// Everything that the node committed before this time has been received.
     pub(super) fn as_of(&self) -> Option<HlcTime> {
-        Some(locked(&self.state).log.as_ref()?.as_of?.clock)
+        Some(self.state.lock().log.as_ref()?.as_of?.clock)
     }
 
     /// Follows the node's feed from `start`, or from now on, until shutdown. Then it forgets the feed.
@@ -297,7 +298,7 @@ impl Tail {
             () = stop.stopped() => {}
             () = work => {}
         }
-        locked(&self.state).log = None;
+        self.state.lock().log = None;
     }
 
     fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>, wait: Duration) -> FeedRange {
@@ -312,7 +313,7 @@ impl Tail {
     }
 
     fn append(&self, Polled { reply, run, as_of, .. }: Polled, start: Option<Cursor>) {
-        let State { log, watched } = &mut *locked(&self.state);
+        let State { log, watched } = &mut *self.state.lock();
         log.take_if(|_| reply.lost);
         let log = log.get_or_insert_with(|| {
             // Without a start, the first response's changes are from before this tail began. A watcher that needs them queries the node.
@@ -458,6 +459,6 @@ mod tests {
         assert!(is_woken(), "a hole concerns everybody");
         assert_eq!(commits(&tail, "a", 6), None);
         tail.unsubscribe(&Key::data("a"), &wake);
-        assert!(locked(&tail.state).watched.is_empty());
+        assert!(tail.state.lock().watched.is_empty());
     }
 }

@@ -1,7 +1,8 @@
 //! Disk health for `/ready`: tracks whether commits succeed, fail or hang.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::storage::metrics::StoreMetrics;
 
@@ -46,7 +47,7 @@ pub(crate) enum Trouble {
 impl Health {
     /// The current trouble, if any.
     pub(crate) fn trouble(&self) -> Option<Trouble> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         let hanging = inner.committing_since.map(|since| since.elapsed()).filter(|elapsed| *elapsed > HANGING_AFTER);
         hanging.map(Trouble::Hanging).or_else(|| inner.failure.clone().map(Trouble::Failing))
     }
@@ -58,9 +59,9 @@ impl Health {
         reason: impl Fn(&E) -> &str,
         commit: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        self.lock().committing_since = Some(Instant::now());
+        self.0.lock().committing_since = Some(Instant::now());
         let result = commit();
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.committing_since = None;
         match &result {
             Ok(_) => {
@@ -79,33 +80,28 @@ impl Health {
 
     /// Reports a failure outside a commit that the next commit depends on.
     pub(crate) fn failed(&self, reason: &str) {
-        self.lock().fail(reason);
+        self.0.lock().fail(reason);
     }
 
     /// Reports a failure of a segment file. No commit clears it until [`Self::check_segments`] has succeeded.
     pub(crate) fn segment_failed(&self, reason: &str) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.has_failing_segments = true;
         inner.fail(reason);
     }
 
     /// Runs `check` if a segment file has failed.
     pub(crate) fn check_segments<E>(&self, check: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
-        if self.lock().has_failing_segments {
+        if self.0.lock().has_failing_segments {
             check()?;
-            self.lock().has_failing_segments = false;
+            self.0.lock().has_failing_segments = false;
         }
         Ok(())
     }
 
     /// Called after a panic: no commit is in progress.
     pub(crate) fn reset(&self) {
-        self.lock().committing_since = None;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // The fields are always valid, so poisoning is harmless.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().committing_since = None;
     }
 }
 
@@ -124,7 +120,7 @@ mod tests {
             |never: &String| never,
             || {
                 assert_eq!(health.trouble(), None);
-                health.lock().committing_since = long_ago;
+                health.0.lock().committing_since = long_ago;
                 assert!(matches!(health.trouble(), Some(Trouble::Hanging(_))));
                 Ok(())
             },

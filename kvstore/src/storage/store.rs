@@ -2,11 +2,12 @@
 //! Its read methods are in `read/requests.rs`.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kv_api::{DiskStatus, MemoryStatus};
 use kv_http::SetAside;
+use parking_lot::Mutex;
 use register::command::{Answer, Command};
 use register::identity::{Assignment, Identity};
 use register::membership::{NodeRequest, NodeStatus};
@@ -393,7 +394,7 @@ impl Store {
         // Fails only if the writer has already ended.
         let _ = self.jobs.send(Job::Stop).await;
         self.readers.close().await;
-        let thread = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.writer.lock().take();
         if let Some(thread) = thread {
             thread.join().await;
         }

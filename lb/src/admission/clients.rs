@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ipnet::IpNet;
+use parking_lot::Mutex;
 use service::net::client_network;
 
 /// Networks of trusted proxies.
@@ -103,8 +104,7 @@ impl ConnectionLimit {
             return Ok(None);
         }
         let client = client_network(client);
-        // No panic can leave the counts half changed, so a poisoned lock is still good.
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         match open.entry(client) {
             Entry::Occupied(count) if *count.get() >= self.max => return Err(ConnectionLimitReached(self.max)),
             Entry::Occupied(mut count) => *count.get_mut() += 1,
@@ -118,7 +118,7 @@ impl ConnectionLimit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut open = self.limit.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.limit.open.lock();
         if let Entry::Occupied(mut count) = open.entry(self.client) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
@@ -183,9 +183,9 @@ mod tests {
         drop(first);
         assert!(limit.take(alice).is_ok());
         drop(held);
-        assert_eq!(limit.open.lock().unwrap().len(), 1);
+        assert_eq!(limit.open.lock().len(), 1);
         let none = ConnectionLimit::new(0);
-        assert!(none.take(alice).unwrap().is_none() && none.open.lock().unwrap().is_empty());
+        assert!(none.take(alice).unwrap().is_none() && none.open.lock().is_empty());
     }
 
     proptest! {

@@ -14,10 +14,10 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 use service::bucket::{Bucket, Limit};
 use service::net::client_network;
 
@@ -191,8 +191,7 @@ impl RateLimiter {
 
     /// `None` if no limit is set.
     fn lock(&self) -> Option<MutexGuard<'_, Buckets>> {
-        // No panic can leave the buckets half changed, so a poisoned lock is still good.
-        (self.global.or(self.client)).map(|_| self.buckets.lock().unwrap_or_else(PoisonError::into_inner))
+        (self.global.or(self.client)).map(|_| self.buckets.lock())
     }
 
     /// Those of `owners` that have a limit, with that limit.
@@ -345,7 +344,7 @@ mod tests {
         for n in 0..u32::try_from(CLIENTS_MAX).unwrap() + 10 {
             let _ = limiter.check(Kind::Other, IpAddr::V4(n.into()), None, now);
         }
-        assert_eq!(limiter.buckets.lock().unwrap().clients.len(), CLIENTS_MAX);
+        assert_eq!(limiter.buckets.lock().clients.len(), CLIENTS_MAX);
     }
 
     proptest! {
@@ -369,7 +368,7 @@ mod tests {
                     Err(rejection) => {
                         // `Retry-After` must hold: no other request came, so a token is available by then.
                         let probe = RateLimiter::new(Some(limit), None);
-                        probe.buckets.lock().unwrap().global = limiter.buckets.lock().unwrap().global.clone();
+                        probe.buckets.lock().global = limiter.buckets.lock().global.clone();
                         prop_assert!(rejection.retry_after_sec >= 1);
                         prop_assert_eq!(probe.check(Kind::Other, ALICE, None, now + Duration::from_secs(rejection.retry_after_sec)), Ok(()));
                     }

@@ -15,11 +15,12 @@
 //! - A gateway that recovers gets its full share gradually, over `LB_SLOW_START_SEC`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use cold::ColdSort;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use crate::balancing::health::{Health, State};
@@ -163,7 +164,7 @@ impl Backends {
 
     /// The current gateways.
     pub(crate) fn list(&self) -> Arc<[Arc<Backend>]> {
-        Arc::clone(&self.list.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.list.read())
     }
 
     /// Updates the gauges of health before a scrape. Health also changes with time alone, so events cannot keep them
@@ -339,7 +340,7 @@ impl Backends {
         if limit == 0 || !errors.is_multiple_of(limit) || backend.health.state(now) != State::Healthy {
             return;
         }
-        let _guard = self.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.update_lock.lock();
         let list = self.list();
         let is_healthy_peer =
             |other: &&Arc<Backend>| other.addr != backend.addr && other.health.state(now) == State::Healthy;
@@ -357,7 +358,7 @@ impl Backends {
         if backend.health.is_unhealthy() {
             return;
         }
-        let _guard = self.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.update_lock.lock();
         let list = self.list();
         let is_remaining = |other: &&Arc<Backend>| other.addr != backend.addr && !other.health.is_excluded();
         if is_at_least_half(list.iter().filter(is_remaining).count(), list.len()) && backend.health.mark_unhealthy() {
@@ -391,7 +392,7 @@ impl Backends {
 
     /// Replaces the list of addresses. Gateways that stay keep their connections and their history.
     pub(crate) fn replace(&self, addrs: &[SocketAddr]) {
-        let _guard = self.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.update_lock.lock();
         let old = self.list();
         let mut addrs = addrs.to_vec();
         addrs.cold_sort();
@@ -418,7 +419,7 @@ impl Backends {
             self.mark_healthy(out, now);
         }
         self.metrics.backends.set(i64::try_from(new.len()).unwrap_or(i64::MAX));
-        *self.list.write().unwrap_or_else(PoisonError::into_inner) = new;
+        *self.list.write() = new;
         for gone in old.iter().filter(|backend| !addrs.contains(&backend.addr)) {
             self.metrics.forget(gone.addr);
         }

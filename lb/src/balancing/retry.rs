@@ -5,8 +5,9 @@
 //! that keep dropping connections do not get twice the load. Requests that are not retried cost nothing: the number of
 //! requests is read only for a retry.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::limits::RETRY_WINDOW;
 
@@ -39,8 +40,7 @@ impl RetryBudget {
     /// Takes one retry, if there is one. `requests`: how many requests were sent to gateways since the start. The count
     /// may wrap around.
     pub(crate) fn take(&self, requests: usize, now: Instant) -> bool {
-        // No panic can leave the account half changed, so a poisoned lock is still good.
-        let mut account = self.account.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut account = self.account.lock();
         let window_sec = RETRY_WINDOW.as_secs_f64();
         let passed = now.saturating_duration_since(account.at).as_secs_f64() / window_sec;
         let fresh = requests.wrapping_sub(account.requests);

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use service::tls::{Stream, Tls};
 use tokio::net::TcpStream;
 
@@ -31,11 +31,11 @@ impl Host {
 
 impl Hosts {
     pub(crate) fn replace(&self, hosts: HashMap<SocketAddr, Host>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = hosts;
+        *self.0.write() = hosts;
     }
 
     pub(crate) fn of(&self, addr: SocketAddr) -> Host {
-        let hosts = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let hosts = self.0.read();
         hosts.get(&addr).cloned().unwrap_or_else(|| Host { name: addr.ip().to_string(), is_old: false })
     }
 

@@ -6,9 +6,10 @@
 //! ASCII.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use prometheus_client::metrics::counter::Counter;
 
 use crate::config::AccessFormat;
@@ -51,7 +52,7 @@ impl AccessLog {
             shared: Arc::new(Shared { queue: Mutex::default(), wake: Condvar::new(), ended: Condvar::new(), dropped }),
         };
         if format == AccessFormat::Off {
-            log.shared.lock().writer_ended = true;
+            log.shared.queue.lock().writer_ended = true;
         } else {
             let shared = Arc::clone(&log.shared);
             std::thread::Builder::new().name("access-log".to_owned()).spawn(move || shared.write_until_closed(out))?;
@@ -74,7 +75,7 @@ impl AccessLog {
         scratch.clear();
         format(scratch, self.format, entry, ResponseEnd { took, at });
         scratch.push(b'\n');
-        let mut queue = self.shared.lock();
+        let mut queue = self.shared.queue.lock();
         if queue.writer_ended || queue.text.len() + scratch.len() > ACCESS_QUEUE_MAX_BYTES {
             drop(queue);
             self.shared.dropped.inc();
@@ -92,19 +93,14 @@ impl AccessLog {
     /// Writes the remaining lines and ends the writer. Blocks, but gives up after [`ACCESS_FLUSH_TIMEOUT`] if nobody
     /// reads.
     pub(crate) fn close(&self) {
-        let mut queue = self.shared.lock();
+        let mut queue = self.shared.queue.lock();
         queue.closing = true;
         self.shared.wake.notify_one();
-        let _ = self.shared.ended.wait_timeout_while(queue, ACCESS_FLUSH_TIMEOUT, |queue| !queue.writer_ended);
+        self.shared.ended.wait_while_for(&mut queue, |queue| !queue.writer_ended, ACCESS_FLUSH_TIMEOUT);
     }
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        // No panic can leave the queue half changed, so a poisoned lock is still good.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn write_until_closed(&self, mut out: Box<dyn Write + Send>) {
         let mut text = Vec::new();
         let mut broken = false;
@@ -119,23 +115,17 @@ impl Shared {
                 break;
             }
         }
-        self.lock().writer_ended = true;
+        self.queue.lock().writer_ended = true;
         self.ended.notify_all();
     }
 
     /// Waits for lines, then a moment longer so that more can arrive, and takes them all. Returns true when no more
     /// will come.
     fn next_batch(&self, text: &mut Vec<u8>) -> bool {
-        let mut queue = self
-            .wake
-            .wait_while(self.lock(), |queue| queue.text.is_empty() && !queue.closing)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
+        self.wake.wait_while(&mut queue, |queue| queue.text.is_empty() && !queue.closing);
         if !queue.closing {
-            queue = self
-                .wake
-                .wait_timeout_while(queue, ACCESS_LINGER, |queue| !queue.closing)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            self.wake.wait_while_for(&mut queue, |queue| !queue.closing, ACCESS_LINGER);
         }
         std::mem::swap(text, &mut queue.text);
         queue.closing

@@ -1,11 +1,12 @@
 //! Receives every change of orders and drones, and reports as soon as something is wrong.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use domain::keys;
 use kv_client::{Kv, KvError, WatchEvent};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -69,11 +70,11 @@ impl Watcher {
             for inconsistency in self.task.overdue(clock.step()) {
                 // The watch may report a change late, so read the KV for its current state.
                 if self.task.still_exists(&inconsistency).await {
-                    let timeline = self.task.lock().mirror.timeline(inconsistency.order());
+                    let timeline = self.task.seen.lock().mirror.timeline(inconsistency.order());
                     return format!("{inconsistency}, for more than {REPAIRED_WITHIN:?}\n{timeline}");
                 }
             }
-            if let Some(violation) = self.task.lock().violation.take() {
+            if let Some(violation) = self.task.seen.lock().violation.take() {
                 return violation;
             }
             tokio::time::sleep(POLL_EVERY).await;
@@ -88,7 +89,7 @@ impl Watcher {
         let mut deadline = Deadline::new(within);
         loop {
             let open: Vec<&&str> = {
-                let seen = self.task.lock();
+                let seen = self.task.seen.lock();
                 let is_open = |id: &&&str| seen.mirror.status(id).is_none_or(|status| status.is_open());
                 ids.iter().filter(is_open).collect()
             };
@@ -96,7 +97,7 @@ impl Watcher {
                 return Ok(());
             }
             if deadline.is_over() {
-                let seen = self.task.lock();
+                let seen = self.task.seen.lock();
                 let timelines: Vec<_> = open.iter().map(|id| format!("{id}:\n{}", seen.mirror.timeline(id))).collect();
                 return Err(format!(
                     "{} orders have not ended within {within:?}:\n{}",
@@ -119,7 +120,7 @@ impl Watcher {
                 return vec![error.to_string()];
             }
         }
-        let seen = self.task.lock();
+        let seen = self.task.seen.lock();
         let listed = seen.mirror.listed().map(|id| format!("order {id} is listed as open"));
         let held = seen.mirror.drones.values().filter_map(|known| {
             let order = known.record.current_delivery.as_deref()?;
@@ -131,7 +132,7 @@ impl Watcher {
 
     /// How an order ended, in words.
     pub(super) fn outcome(&self, id: &str) -> String {
-        let seen = self.task.lock();
+        let seen = self.task.seen.lock();
         let Some(known) = seen.mirror.orders.get(id) else {
             return "unknown".to_owned();
         };
@@ -141,12 +142,12 @@ impl Watcher {
 
     /// All events of an order.
     pub(super) fn timeline(&self, id: &str) -> String {
-        self.task.lock().mirror.timeline(id)
+        self.task.seen.lock().mirror.timeline(id)
     }
 
     /// A summary of all orders and drones.
     pub(super) fn summary(&self) -> String {
-        let seen = self.task.lock();
+        let seen = self.task.seen.lock();
         let longest: Vec<_> = seen.longest.iter().map(|(kind, span)| format!("{kind} {span:.1?}")).collect();
         format!(
             "{} changes seen, {} gaps, lowest battery {:.0} %\nlongest inconsistencies: {}",
@@ -159,10 +160,6 @@ impl Watcher {
 }
 
 impl WatchTask {
-    fn lock(&self) -> MutexGuard<'_, Observations> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Applies every change of the keys with this prefix.
     async fn follow(&self, prefix: &str) {
         let mut watch = self.kv.watch(prefix);
@@ -178,7 +175,7 @@ impl WatchTask {
                 }
                 Ok(WatchEvent::Alive) => {}
                 Ok(WatchEvent::Gap { .. }) => {
-                    self.lock().gaps += 1;
+                    self.seen.lock().gaps += 1;
                     is_listed = false;
                 }
                 // The watch continues where it stopped.
@@ -192,7 +189,7 @@ impl WatchTask {
     }
 
     fn apply(&self, key: &str, version: &kv_client::Version, value: Option<&Value>) {
-        let mut seen = self.lock();
+        let mut seen = self.seen.lock();
         seen.changes += 1;
         let result = seen.mirror.apply(self.begun.elapsed(), key, version, value);
         drop(seen);
@@ -202,13 +199,13 @@ impl WatchTask {
     }
 
     fn found(&self, violation: String) {
-        self.lock().violation.get_or_insert(violation);
+        self.seen.lock().violation.get_or_insert(violation);
     }
 
     /// Reads all keys with this prefix.
     async fn list(&self, prefix: &str) -> Result<(), KvError> {
         let before: Vec<String> = match prefix {
-            keys::OPEN_PREFIX => self.lock().mirror.listed().map(str::to_owned).collect(),
+            keys::OPEN_PREFIX => self.seen.lock().mirror.listed().map(str::to_owned).collect(),
             _ => Vec::new(),
         };
         let page = self.kv.scan_all::<Value>(prefix, RECORDS_MAX).await?;
@@ -229,7 +226,7 @@ impl WatchTask {
             Some(found) => self.apply(key, &found.version, Some(&found.value)),
             None => {
                 if let Some(id) = keys::open_id(key) {
-                    self.lock().mirror.mark_unlisted(id);
+                    self.seen.lock().mirror.mark_unlisted(id);
                 }
             }
         }
@@ -238,7 +235,7 @@ impl WatchTask {
 
     /// The inconsistencies that have lasted too long, after another `step` has passed.
     fn overdue(&self, step: Duration) -> Vec<Inconsistency> {
-        let mut seen = self.lock();
+        let mut seen = self.seen.lock();
         let mut durations = BTreeMap::new();
         for inconsistency in inconsistencies(&seen.mirror) {
             // An inconsistency begins when it is first seen.
@@ -262,7 +259,7 @@ impl WatchTask {
                 self.list(keys::DRONE_PREFIX).await
             };
             // If the KV does not respond, this is unknown.
-            if read.await.is_err() || !inconsistencies(&self.lock().mirror).contains(inconsistency) {
+            if read.await.is_err() || !inconsistencies(&self.seen.lock().mirror).contains(inconsistency) {
                 return false;
             }
         }

@@ -10,9 +10,10 @@ use std::ops::Deref;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::RwLock;
 use serde_json::Value;
 
 use test_support::proxy::{Link, Proxy, Wire};
@@ -156,7 +157,7 @@ impl FaultyCluster {
         front.program = text(&self.programs.join("kvfront"));
         self.kill_front(n);
         self.cluster.fronts[n] = block_in_place(|| front.server());
-        self.front_urls.write().expect("not poisoned")[n] = self.front_url(n);
+        self.front_urls.write()[n] = self.front_url(n);
     }
 
     pub(crate) fn pause_front(&self, n: usize) {

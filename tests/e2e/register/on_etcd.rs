@@ -2,10 +2,11 @@
 //!
 //! `ETCD_FAULT_SEC=30` makes each fault last that long, and hits a follower as well as the leader.
 
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kv_client::{Kv, Options, WatchEvent};
+use parking_lot::RwLock;
 use serde_json::Value;
 use test_support::proxy::{Proxy, Wire};
 use tokio::task::block_in_place;

@@ -1,9 +1,9 @@
 //! The history of one key: the clients' operations and their responses, in the form that the checker takes.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use linearizability::{Entry, NEVER, Op};
+use parking_lot::Mutex;
 
 use super::operation::{Operation, ParsedResponse, parse_response, unknown_outcome};
 use super::requests::CallResult;
@@ -123,7 +123,7 @@ impl Record {
     }
 
     pub(crate) fn seen(&self) -> LastSeen {
-        self.lock().seen.clone()
+        self.inner.lock().seen.clone()
     }
 
     /// Adds an operation with the times of its call and its response.
@@ -140,7 +140,7 @@ impl Record {
             CallResult::Response { status, body } => match parse_response(operation, *status, body) {
                 Some(ParsedResponse { op, seen, fence, refused_below }) => {
                     if let Some(seen) = seen {
-                        self.lock().seen = seen;
+                        self.inner.lock().seen = seen;
                     }
                     let entry = Entry { fence, refused_below, ..entry(returned, op) };
                     (Outcome::Responded, Some(entry))
@@ -153,7 +153,7 @@ impl Record {
             }
             CallResult::Invalid(why) => return Outcome::Invalid(format!("{operation:?}: {why}")),
         };
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.sent_fences.extend(operation.fence().map(|fence| (fence, called)));
         if let (Operation::Put { id, expires: true, .. }, Some(_)) = (operation, &new_entry) {
             inner.expiring.push(*id);
@@ -172,7 +172,7 @@ impl Record {
 
     /// The complete history, including the possible expiry of values and locks.
     pub(crate) fn history(&self) -> Vec<Entry> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let expiries = inner.entries.iter().filter_map(|entry| self.expiry_of(entry, &inner));
         let swept =
             inner.sweeps.iter().flat_map(|sweep| inner.entries.iter().filter_map(|write| sweep.removal_of(write)));
@@ -215,13 +215,9 @@ impl Record {
             Op::Incr { by, result: None } => by.get(),
             _ => 0,
         };
-        let entries = &self.lock().entries;
+        let entries = &self.inner.lock().entries;
         let counted = (1..=entries.iter().map(may_add).sum()).map(|more| Some(last.unwrap_or(0) + more));
         std::iter::once(last).chain(entries.iter().filter_map(pending)).chain(counted).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, RwLock};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::sync::mpsc::UnboundedSender;
@@ -104,7 +105,7 @@ impl Shared {
         } else {
             rng.random_range(HOT_KEYS..self.slots.len())
         };
-        let mut slot = lock(&self.slots[index]);
+        let mut slot = self.slots[index].lock();
         if slot.uses == slot.uses_max {
             let fresh = fresh_record(slot.record.kind, &self.next_key);
             let old = std::mem::replace(&mut slot.record, fresh);
@@ -119,7 +120,7 @@ impl Shared {
     /// Takes the remaining keys when no client uses them any more.
     pub(crate) fn take_keys(&self) -> Vec<Arc<Record>> {
         let nothing = || Arc::new(Record::new(0, String::new(), Kind::Plain));
-        let take = |slot: &Mutex<Slot>| std::mem::replace(&mut lock(slot).record, nothing());
+        let take = |slot: &Mutex<Slot>| std::mem::replace(&mut slot.lock().record, nothing());
         self.slots.iter().map(take).collect()
     }
 
@@ -130,7 +131,7 @@ impl Shared {
     }
 
     pub(crate) fn url(&self, front: usize, path: &str) -> String {
-        let fronts = self.fronts.read().unwrap_or_else(PoisonError::into_inner);
+        let fronts = self.fronts.read();
         format!("{}{path}", fronts[front])
     }
 
@@ -164,7 +165,7 @@ impl Shared {
             Outcome::Unknown => "unknown",
             Outcome::Invalid(why) => return self.fail(format!("{}: {why}", record.name)),
         };
-        *lock(&self.counts).entry(name).or_default() += 1;
+        *self.counts.lock().entry(name).or_default() += 1;
         let client = client as usize;
         if name == "ok"
             && let (Some(last), Some(longest)) = (self.last_response_us.get(client), self.longest_gap_us.get(client))
@@ -176,7 +177,7 @@ impl Shared {
 
     /// Keeps the slowest operation. The operations of a batch take equally long; of these it prefers one without a response.
     fn update_slowest(&self, took_us: u64, describe: impl FnOnce() -> String, result: &CallResult) {
-        let mut slowest = lock(&self.slowest);
+        let mut slowest = self.slowest.lock();
         let is_failure = !matches!(result, CallResult::Response { .. }) && took_us + EQUAL_WITHIN_US > slowest.0;
         if took_us > slowest.0 + EQUAL_WITHIN_US || is_failure {
             *slowest = (took_us, describe());
@@ -195,12 +196,12 @@ impl Shared {
             last.fetch_max(now, Ordering::Relaxed);
             longest.store(0, Ordering::Relaxed);
         }
-        *lock(&self.slowest) = Default::default();
+        *self.slowest.lock() = Default::default();
     }
 
     /// The slowest operation since [`Self::reset_gaps`], and its response, which says why it took so long.
     pub(crate) fn slowest(&self) -> String {
-        let (took_us, operation) = &*lock(&self.slowest);
+        let (took_us, operation) = &*self.slowest.lock();
         format!("{} ms: {operation}", took_us / 1_000)
     }
 
@@ -217,7 +218,7 @@ impl Shared {
 
     /// Number of operations by outcome.
     pub(crate) fn counts(&self) -> BTreeMap<&'static str, u64> {
-        lock(&self.counts).clone()
+        self.counts.lock().clone()
     }
 
     /// Number of keys used so far.
@@ -230,9 +231,4 @@ fn fresh_record(kind: Kind, next_key: &AtomicU32) -> Arc<Record> {
     let number = next_key.fetch_add(1, Ordering::Relaxed);
     // No name is the prefix of another.
     Arc::new(Record::new(number, format!("soak-{number}-key"), kind))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // If another task panicked while it held the lock, the test has failed already.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

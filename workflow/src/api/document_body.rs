@@ -7,7 +7,7 @@ use error::Error;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use service::http::route::Input;
-use service::http::{ApiError, body_text, packed};
+use service::http::{ApiError, BodyFormat, body_text};
 use workflow_document::{Located, decode, read, read_yaml};
 
 /// The body, or its syntax error. The format is recognized by the text, because curl and scripts do not always declare it.
@@ -17,7 +17,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        let packed = packed(request.headers());
+        let format = BodyFormat::of(request.headers());
         let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
         let bytes = Bytes::from_request(request, &()).await.map_err(|rejection| {
@@ -30,7 +30,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
             return Err(ApiError::malformed("the request body is empty; a JSON object is expected"));
         }
         let read = if content_type.contains("yaml") { read_yaml } else { read };
-        let located = decode(&body_text(packed, &bytes, 0)?).and_then(|text| read(&text));
+        let located = decode(&body_text(format, &bytes, 0)?).and_then(|text| read(&text));
         let may_be_joined = !bytes.contains(&b'\n') && !bytes.trim_ascii_start().starts_with(b"{");
         Ok(Self(located.map_err(|mut error| {
             if may_be_joined {

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use error::{Error, Result};
 use http::HeaderMap;
 use service::auth::{Principal, Right};
-use service::http::{ApiError, Json, Path, Warnings, body_text, packed};
+use service::http::{ApiError, BodyFormat, Json, Path, Warnings, body_text};
 use workflow_api::document::Role;
 use workflow_api::workflows::{Cancellation, Changed, Decision, REASON_MAX};
 use workflow_api::{StepId, WorkflowId, WorkflowStatus};
@@ -31,7 +31,7 @@ pub(super) async fn cancel(
     let body = if body.is_empty() {
         Cancellation::default()
     } else {
-        let text = body_text(packed(&headers), &body, 0)?;
+        let text = body_text(BodyFormat::of(&headers), &body, 0)?;
         let text = str::from_utf8(&text).map_err(|error| Error::invalid("body", error.to_string()))?;
         let parsed = warnings.from_str("", text);
         warnings.check_json(text.as_bytes())?;

@@ -1,7 +1,7 @@
 //! Sends requests to services. An error here is the result of an attempt that got no response.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use access::Access;
@@ -12,6 +12,7 @@ use expr::Json;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use outbound::{BodyEnd, Outbound, Reply, SendError};
+use parking_lot::Mutex;
 use url::Url;
 use workflow_api::ServiceName;
 use workflow_api::services::Endpoint;
@@ -47,7 +48,7 @@ impl ServiceClient {
     /// A registered or configured service.
     pub(crate) async fn find(&self, owner: &TenantId, name: &str) -> Result<Option<Endpoint>, AttemptResult> {
         let key = (owner.clone(), ServiceName::new(name));
-        if let Some((service, read_at)) = self.cache().get(&key)
+        if let Some((service, read_at)) = self.cache.lock().get(&key)
             && read_at.elapsed() < CACHE_TTL
         {
             return Ok(Some(service.clone()));
@@ -56,7 +57,7 @@ impl ServiceClient {
         let found = self.db.read(move |tx| services::find(tx, &configured, &owner, &name));
         let found = found.await.map_err(AttemptResult::unavailable)?;
         if let Some(service) = &found {
-            self.cache().insert(key, (service.clone(), Instant::now()));
+            self.cache.lock().insert(key, (service.clone(), Instant::now()));
         }
         Ok(found)
     }
@@ -72,11 +73,7 @@ impl ServiceClient {
 
     /// Clears the cache. Call it after a service has changed.
     pub(crate) fn clear_cache(&self) {
-        self.cache().clear();
-    }
-
-    fn cache(&self) -> MutexGuard<'_, ServiceCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock().clear();
     }
 
     pub(crate) async fn send(&self, outgoing: ServiceRequest<'_>) -> Result<(Reply, BodyEnd), AttemptResult> {
@@ -179,7 +176,7 @@ fn add_headers(headers: &mut HeaderMap, service: &Endpoint, key: &str) -> Result
         headers.insert(HeaderName::from_static("idempotency-key"), key);
     }
     if let Some(name) = &service.token_env {
-        let token = HeaderValue::try_from(format!("Bearer {}", token(name)?.trim()));
+        let token = HeaderValue::from_bytes(format!("Bearer {}", token(name)?.trim()).as_bytes());
         headers.insert(
             AUTHORIZATION,
             token.map_err(|_| AttemptResult::unavailable(format!("{name} is not a valid token")))?,

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, ISO_2022_JP, UTF_16BE, UTF_16LE};
+use encoding_rs::UTF_8;
 use expr::Json;
 use http::Method;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
@@ -29,8 +29,6 @@ const QUOTED_MAX: usize = 300;
 enum BodyError {
     #[error("the response: {0}")]
     Text(#[from] TextError),
-    #[error("the response is not valid {0}, which its Content-Type names")]
-    Charset(&'static str),
     #[error("the response has Content-Encoding {0:?}; expected gzip or none")]
     Compression(String),
     #[error("the response has more than {RESULT_MAX} bytes")]
@@ -126,7 +124,7 @@ fn result(reply: &Reply) -> Result<Json, BodyError> {
     let text = match decode(reply) {
         Ok(text) => text,
         // A step may call for a PDF or an image only for the effect, and must not fail for that.
-        Err(BodyError::Text(TextError::NoText { .. } | TextError::NotUtf8 { .. }) | BodyError::Charset(_))
+        Err(BodyError::Text(TextError::NoText { .. } | TextError::NotUtf8 { .. } | TextError::Malformed(_)))
             if !is_meant_as_json(reply) =>
         {
             String::from_utf8_lossy(&reply.body)
@@ -141,44 +139,27 @@ fn result(reply: &Reply) -> Result<Json, BodyError> {
     Ok(result)
 }
 
-fn content_type(reply: &Reply) -> Option<Mime> {
-    reply.headers.get(CONTENT_TYPE)?.to_str().ok()?.parse().ok()
+fn content_type(reply: &Reply) -> Option<&str> {
+    reply.headers.get(CONTENT_TYPE)?.to_str().ok()
 }
 
 fn is_meant_as_json(reply: &Reply) -> bool {
-    content_type(reply).is_some_and(|kind| kind.subtype() == mime::JSON || kind.suffix() == Some(mime::JSON))
+    let kind = content_type(reply).and_then(|kind| kind.parse::<Mime>().ok());
+    kind.is_some_and(|kind| kind.subtype() == mime::JSON || kind.suffix() == Some(mime::JSON))
         || text::plain(&reply.body, BODY_MAX_BYTES).is_ok_and(|text| begins_like_json(&text))
 }
 
-/// The body as text. Valid UTF-8 wins over the declared charset, because many servers declare a default that they do not use.
 fn decode(reply: &Reply) -> Result<Cow<'_, str>, BodyError> {
     if reply.body.len() > BODY_MAX_BYTES {
         return Err(BodyError::TooLarge);
     }
-    let bytes = text::plain(&reply.body, BODY_MAX_BYTES)?;
-    let charset = content_type(reply).and_then(|kind| {
-        let label = kind.get_param(mime::CHARSET)?;
-        Encoding::for_label(label.as_str().as_bytes())
-    });
-    // Text in these charsets can be valid UTF-8 too, but then it has control characters that other text does not.
-    let is_disguised = charset.is_some_and(|charset| [UTF_16LE, UTF_16BE, ISO_2022_JP].contains(&charset))
-        && bytes.iter().any(|byte| matches!(byte, b'\0' | b'\x1B'));
-    if !is_disguised && std::str::from_utf8(&bytes).is_ok() {
-        return Ok(match bytes {
-            Cow::Borrowed(bytes) => String::from_utf8_lossy(bytes),
-            Cow::Owned(bytes) => String::from_utf8_lossy(&bytes).into_owned().into(),
-        });
-    }
-    if packed(&reply.headers) == Packed::Other {
+    // Some servers put a charset into this header, and send plain text.
+    if packed(&reply.headers) == Packed::Other && std::str::from_utf8(&reply.body).is_err() {
         let name = String::from_utf8_lossy(reply.headers[CONTENT_ENCODING].as_bytes());
         return Err(BodyError::Compression(name.into_owned()));
     }
-    let Some(charset) = charset else {
-        // This fails, and names the line.
-        return Ok(text::decode(&reply.body, BODY_MAX_BYTES)?);
-    };
-    let text = charset.decode_without_bom_handling_and_without_replacement(&bytes);
-    Ok(text.ok_or(BodyError::Charset(charset.name()))?.into_owned().into())
+    let declared = content_type(reply).and_then(text::declared_charset);
+    Ok(text::decode_as(&reply.body, declared.unwrap_or(UTF_8), BODY_MAX_BYTES)?)
 }
 
 #[cfg(test)]
@@ -226,12 +207,12 @@ mod tests {
             ("application/json", ORDER.into()),
             ("application/json", marked.clone().into_bytes()),
             ("application/json", utf16(&marked, u16::to_le_bytes)),
-            ("text/plain", utf16(ORDER, u16::to_be_bytes)),
+            ("text/plain; charset=utf-16be", utf16(ORDER, u16::to_be_bytes)),
             ("application/json; charset=utf-16", utf16(&marked, u16::to_be_bytes)),
             ("application/json", gzip(marked.as_bytes())),
             ("application/json; charset=ISO-8859-1", windows.clone()),
             ("application/json;charset=\"windows-1252\"", gzip(&windows)),
-            ("application/json; charset=ISO-8859-1", ORDER.into()),
+            ("application/json; charset=ISO-8859-1", marked.clone().into_bytes()),
         ] {
             match classified(200, &[("content-type", kind)], &body) {
                 AttemptResult::Done(result) => assert_eq!(result.to_string(), ORDER, "{kind}"),
@@ -248,7 +229,8 @@ mod tests {
         let (json, packed) = (("content-type", "application/json"), gzip(ORDER.as_bytes()));
         for (header, body, why) in [
             (("content-type", "text/html"), b"{\"name\":\"M\xFCller\"}".to_vec(), "not UTF-8"),
-            (("content-type", "application/json; charset=utf-8"), b"\"M\xFCller\"".to_vec(), "not valid UTF-8"),
+            (("content-type", "application/json; charset=utf-8"), b"\"M\xFCller\"".to_vec(), "not UTF-8"),
+            (("content-type", "application/json; charset=Shift_JIS"), b"\"\x81\"".to_vec(), "Shift_JIS text with"),
             (json, packed[..packed.len() - 9].to_vec(), "gzip"),
             (json, gzip(&vec![b' '; 4 * BODY_MAX_BYTES]), "more than"),
             (json, vec![b' '; BODY_MAX_BYTES + 1], "more than"),
@@ -304,7 +286,7 @@ mod tests {
 
     #[test]
     fn errors_are_decoded_too() {
-        let body = utf16("no stock", u16::to_le_bytes);
+        let body = utf16("\u{FEFF}no stock", u16::to_le_bytes);
         assert_eq!(classified(400, &[], &body), AttemptResult::Rejected("400 Bad Request: no stock".to_owned()));
         let unknown = gzip(br#"{"outcome":"unknown"}"#);
         assert!(matches!(classified(500, &[], &unknown), AttemptResult::Unclear(_)));

@@ -1,13 +1,14 @@
 //! The settings and caches that all transactions of a process share.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use error::Result;
 use expr::Json;
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use workflow_api::StepId;
 use workflow_document::Level;
@@ -76,7 +77,7 @@ impl Engine {
     }
 
     pub(super) fn states(&self) -> MutexGuard<'_, StateCache> {
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 
     /// The document of a workflow as its author wrote it. For an item, the part that it runs.
@@ -98,7 +99,7 @@ impl Engine {
                 _ => Err(DbError::Unexpected("the parent step of an item has no for_each".to_owned()).into()),
             };
         }
-        let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || self.cache.lock();
         if let Some(definition) = cache().get(hash) {
             return Ok(Arc::clone(definition));
         }

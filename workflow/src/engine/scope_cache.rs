@@ -1,11 +1,12 @@
 //! All items of a step share one stored scope, which never changes. So it is parsed once, and then cached.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use expr::Values;
 use lru::LruCache;
+use parking_lot::Mutex;
 use service::memory::scaled;
 use workflow_api::WorkflowId;
 
@@ -51,7 +52,7 @@ impl ScopeCache {
         vault: &Vault,
         link: &ParentLink,
     ) -> Result<Arc<Entry>, DbError> {
-        let cache = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || self.0.lock();
         let key = (link.workflow.clone(), link.step, link.run);
         if let Some(entry) = cache().entries.get(&key) {
             return Ok(Arc::clone(entry));

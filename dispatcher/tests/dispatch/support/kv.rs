@@ -1,7 +1,7 @@
 //! An in-memory KV that can stop answering at any operation, and checks at every write that the transition is allowed.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use dispatcher::clock::Clock;
@@ -12,6 +12,7 @@ use domain::drone::Drone;
 use domain::keys;
 use kv_api::{LockAnswer, RawValue};
 use kv_client::{BatchOp, KvError, OpResult, Page, Swap, Version, Versioned};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -56,13 +57,9 @@ impl MemoryKv {
         Self { clock, inner: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stops answering at the `at`-th operation from now (counted from 0), until [`Self::recover`].
     pub(crate) fn crash_at(&self, at: usize, mode: CrashMode) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.ops = 0;
         inner.write_ops.clear();
         inner.crash_at = Some((at, mode));
@@ -70,85 +67,85 @@ impl MemoryKv {
 
     /// Fails the next scan that continues after a key.
     pub(crate) fn fail_later_page(&self) {
-        self.lock().failing_pages += 1;
+        self.inner.lock().failing_pages += 1;
     }
 
     /// Answers again; true when it had stopped.
     pub(crate) fn recover(&self) -> bool {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.crash_at = None;
         std::mem::take(&mut inner.down)
     }
 
     pub(crate) fn set<T: Serialize>(&self, key: &str, value: &T) {
         let value = serde_json::to_value(value).unwrap();
-        self.lock().write(key, value);
+        self.inner.lock().write(key, value);
     }
 
     pub(crate) fn set_at_version<T: Serialize>(&self, key: &str, value: &T, version: u64) {
         let value = serde_json::to_value(value).unwrap();
-        self.lock().entries.insert(key.to_owned(), (value, version));
+        self.inner.lock().entries.insert(key.to_owned(), (value, version));
     }
 
     /// The stop of the whole fleet.
     pub(crate) fn fleet_stop(&self) -> Option<Stop> {
-        let found = self.lock().versioned(keys::FLEET_OUT_OF_SERVICE)?;
+        let found = self.inner.lock().versioned(keys::FLEET_OUT_OF_SERVICE)?;
         Some(Stop::of_fleet(found.value, found.version.0))
     }
 
     pub(crate) fn value(&self, key: &str) -> Option<Value> {
-        self.lock().entries.get(key).map(|(value, _)| value.clone())
+        self.inner.lock().entries.get(key).map(|(value, _)| value.clone())
     }
 
     pub(crate) fn keys(&self, prefix: &str) -> Vec<String> {
-        self.lock().keys(prefix).cloned().collect()
+        self.inner.lock().keys(prefix).cloned().collect()
     }
 
     pub(crate) fn delivery(&self, id: &str) -> Option<Arc<Delivery>> {
-        self.lock().deliveries.get(&keys::delivery(id)).cloned()
+        self.inner.lock().deliveries.get(&keys::delivery(id)).cloned()
     }
 
     pub(crate) fn open_deliveries(&self) -> Vec<Arc<Delivery>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let open = inner.deliveries.values().filter(|record| record.status.is_open());
         open.cloned().collect()
     }
 
     pub(crate) fn drone(&self, id: &str) -> Drone {
-        self.lock().drones[&keys::drone(id)].clone()
+        self.inner.lock().drones[&keys::drone(id)].clone()
     }
 
     /// As [`Self::set`], without parsing the record again.
     pub(crate) fn set_drone(&self, drone: Drone) {
-        let (key, mut inner) = (keys::drone(&drone.id), self.lock());
+        let (key, mut inner) = (keys::drone(&drone.id), self.inner.lock());
         inner.write_entry(&key, serde_json::to_value(&drone).unwrap());
         inner.drones.insert(key, drone);
     }
 
     pub(crate) fn delete(&self, key: &str) {
-        self.lock().remove(key);
+        self.inner.lock().remove(key);
     }
 
     pub(super) fn drones(&self) -> Vec<Drone> {
-        self.lock().drones.values().cloned().collect()
+        self.inner.lock().drones.values().cloned().collect()
     }
 
     /// The number of writes so far to keys with this prefix.
     pub(crate) fn writes(&self, prefix: &str) -> usize {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let keys = inner.writes.iter().filter(|(key, _)| key.starts_with(prefix));
         keys.map(|(_, count)| count).sum()
     }
 
     /// Operations since the last [`Self::crash_at`].
     pub(crate) fn ops(&self) -> usize {
-        self.lock().ops
+        self.inner.lock().ops
     }
 
     /// The crashes since the last [`Self::crash_at`] that leave different states: at the start, and before and after each write. Of
     /// several reads in a row, a crash at the first stands for all.
     pub(crate) fn distinct_crashes(&self) -> Vec<(usize, CrashMode)> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let is_write = |at: usize| inner.write_ops.contains(&at);
         let before = (0..inner.ops).filter(|&at| at == 0 || is_write(at) || is_write(at - 1));
         let after = inner.write_ops.iter().map(|&at| (at, CrashMode::After));
@@ -157,13 +154,13 @@ impl MemoryKv {
 
     pub(crate) fn locks_held(&self) -> usize {
         let now = self.clock.now_unix_sec();
-        self.lock().locks.values().filter(|(_, until)| *until > now).count()
+        self.inner.lock().locks.values().filter(|(_, until)| *until > now).count()
     }
 
     /// Makes `name` locked by somebody else for `seconds`.
     pub(crate) fn hold_lock(&self, name: &str, seconds: f64) {
         let until = self.clock.now_unix_sec() + seconds;
-        self.lock().locks.insert(name.to_owned(), ("somebody".to_owned(), until));
+        self.inner.lock().locks.insert(name.to_owned(), ("somebody".to_owned(), until));
     }
 }
 
@@ -266,7 +263,7 @@ impl Store for MemoryKv {
         // Lets other engines in between any two calls.
         tokio::task::yield_now().await;
         let now = self.clock.now_unix_sec();
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let mut results = Vec::new();
         let mut stopped = false;
         for op in ops {
@@ -300,7 +297,7 @@ impl Store for MemoryKv {
 
     async fn scan(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page<Value>, KvError> {
         tokio::task::yield_now().await;
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.down {
             return Err(down());
         }

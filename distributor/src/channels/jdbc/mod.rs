@@ -6,11 +6,11 @@ use std::error::Error as _;
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
-use std::sync::Mutex;
 
 use futures_util::future::join3;
 use http::StatusCode;
 use outbound::{Outbound, Reply, SendError};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt, Join, Take, join};
 use tokio::net::TcpStream;

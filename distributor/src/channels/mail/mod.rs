@@ -1,5 +1,6 @@
 //! Sends e-mail through the operator's mail server.
 
+mod address;
 mod recipients;
 mod server;
 
@@ -11,12 +12,13 @@ use anyhow::Context;
 use http::StatusCode;
 use lettre::Address;
 use lettre::address::Envelope;
-use lettre::message::header::{ContentTransferEncoding, ContentType};
-use lettre::message::{Attachment, Body, Mailbox, MultiPart, SinglePart};
+use lettre::message::header::{self, ContentTransferEncoding, ContentType};
+use lettre::message::{Attachment, Body, Mailbox, Mailboxes, MultiPart, SinglePart};
 use outbound::Reply;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
+use self::address::DomainSigns;
 use self::server::{Server, own_name};
 use super::failure::Failure;
 use super::message::{Message, done};
@@ -45,8 +47,8 @@ impl Mailer {
     /// # Errors
     /// A setting cannot be used.
     pub(crate) fn new(url: &str, from: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        let from: Mailbox =
-            from.parse().with_context(|| format!("MAIL_FROM (--mail-from) {from:?}; expected NAME <USER@HOST>"))?;
+        let from = address::parse_mailbox(from)
+            .with_context(|| format!("MAIL_FROM (--mail-from) {from:?}; expected NAME <USER@HOST>"))?;
         let host_name = hostname::get().unwrap_or_default();
         let server = Server::new(url, ca_file, own_name(host_name.to_str(), from.email.domain()))
             .context("SMTP_URL (--smtp-url); expected smtps://USER:PASSWORD@HOST, or smtp://HOST")?;
@@ -55,7 +57,7 @@ impl Mailer {
 
     /// Sends a message to the recipients who do not have it yet.
     pub(super) async fn send(&self, message: &Message) -> Result<Reply, Failure> {
-        let to = recipients::parse(&message.configuration.endpoint)?;
+        let to = recipients::parse(&message.configuration.endpoint, DomainSigns::STORED)?;
         let lacks_it = |address: &&Address| !message.reached.contains(&recipients::fingerprint(address));
         let waiting: Vec<Address> = to.iter().filter(lacks_it).cloned().collect();
         if waiting.is_empty() {
@@ -102,19 +104,25 @@ impl Mailer {
             let content_type = ContentType::parse(&file.content_type).map_err(unusable)?;
             content = content.singlepart(Attachment::new(file.name).body(body, content_type));
         }
-        let builder = lettre::Message::builder().from(self.from.clone());
-        let builder = to.into_iter().fold(builder, |builder, address| builder.to(Mailbox::new(None, address)));
-        builder
+        // The builder parses its addresses again, by stricter rules than ours. So it gets a stand-in, which is replaced afterwards.
+        let stand_in = Mailbox::new(None, Address::new("nobody", "invalid").map_err(unusable)?);
+        let mut mail = lettre::Message::builder()
+            .from(stand_in.clone())
+            .to(stand_in)
             .subject(report::subject(message))
             .message_id(Some(format!("<{}@dronedispatch>", message.id)))
             .multipart(content)
-            .map_err(unusable)
+            .map_err(unusable)?;
+        let to: Mailboxes = to.into_iter().map(Mailbox::from).collect();
+        mail.headers_mut().set(header::From::from(Mailboxes::from(self.from.clone())));
+        mail.headers_mut().set(header::To::from(to));
+        Ok(mail)
     }
 }
 
 /// Validates a list of e-mail addresses.
 pub(super) fn check(addresses: &str) -> error::Result<()> {
-    recipients::parse(addresses).map(drop)
+    recipients::parse(addresses, DomainSigns::NEW).map(drop)
 }
 
 fn unusable(error: impl std::fmt::Display) -> Failure {

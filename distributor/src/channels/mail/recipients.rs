@@ -11,19 +11,20 @@ use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
 use lettre::transport::smtp::extension::{Extension, MailBodyParameter, MailParameter};
 use lettre::transport::smtp::response::{Response, Severity};
 
+use super::address::{self, DomainSigns};
 use crate::channels::failure::{Failure, bad_endpoint};
 
 /// Parses addresses that commas or semicolons separate. One that is there twice counts once.
-pub(super) fn parse(endpoint: &str) -> error::Result<Vec<Address>> {
+pub(super) fn parse(endpoint: &str, signs: DomainSigns) -> error::Result<Vec<Address>> {
     // The quoted part of a single address may have a comma.
     if endpoint.starts_with('"')
-        && let Ok(only) = endpoint.parse()
+        && let Ok(only) = address::parse(endpoint, signs)
     {
         return Ok(vec![only]);
     }
     let mut addresses: Vec<Address> = Vec::new();
-    for text in endpoint.split([',', ';']).map(|text| text.trim_matches(' ')) {
-        let address = text.parse();
+    for text in endpoint.split([',', ';']).map(|text| text.trim_matches([' ', '\u{A0}'])) {
+        let address = address::parse(text, signs);
         let address = address.map_err(|error| bad_endpoint(format!("{text:?} is not an e-mail address: {error}")))?;
         if !addresses.iter().any(|known| known.to_string().eq_ignore_ascii_case(text)) {
             addresses.push(address);

@@ -122,7 +122,7 @@ impl Configuration {
         }
         for (name, value) in &self.headers {
             let is_own = OWN_HEADERS.iter().any(|own| own.eq_ignore_ascii_case(name));
-            if is_own || HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+            if is_own || HeaderName::try_from(name).is_err() || header_value(value).is_none() {
                 let issue = format!("{name:?} cannot be sent; expected a header of your own and its text");
                 return Err(Error::invalid("headers", issue));
             }
@@ -165,11 +165,14 @@ impl Configuration {
 
     /// The headers that the user has chosen.
     pub(crate) fn header_map(&self) -> HeaderMap {
-        let header = |(name, value): (&String, &String)| {
-            Some((name.parse::<HeaderName>().ok()?, value.parse::<HeaderValue>().ok()?))
-        };
+        let header = |(name, value): (&String, &String)| Some((name.parse::<HeaderName>().ok()?, header_value(value)?));
         self.headers.iter().filter_map(header).collect()
     }
+}
+
+/// A header's text may have any character but control characters, and is sent as UTF-8.
+fn header_value(text: &str) -> Option<HeaderValue> {
+    HeaderValue::from_bytes(text.as_bytes()).ok()
 }
 
 fn without_removed(headers: BTreeMap<String, Option<String>>) -> BTreeMap<String, String> {

@@ -82,7 +82,7 @@ impl Description {
             file_name: file.name.clone(),
             content_type: file.content_type.clone(),
             size_bytes: file.bytes.len(),
-            sha256: text::hex(digest(&SHA256, &file.bytes).as_ref()),
+            sha256: base16ct::lower::encode_string(digest(&SHA256, &file.bytes).as_ref()),
             download_url: download_url(id),
             portfolio_id: request.terms.portfolio(),
         }

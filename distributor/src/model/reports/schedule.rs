@@ -3,17 +3,25 @@
 use clock::Timestamp;
 use error::{Error, Result};
 use jiff::tz::TimeZone;
-use schedule::{ListedTimes, Schedule};
+use schedule::{InvalidPattern, Schedule};
 
 pub(crate) fn time_zone(name: &str) -> Result<TimeZone> {
     schedule::time_zone(name).map_err(|error| Error::invalid("delivery_preferences.timezone", error.to_string()))
 }
 
-/// Reads a pattern and the name of its zone.
+/// Validates a pattern that is not stored yet.
+pub(crate) fn check_pattern(pattern: &str) -> Result<()> {
+    Schedule::new(pattern).map(drop).map_err(|error| invalid(&error))
+}
+
+/// Reads a subscription's pattern and the name of its zone.
 pub(crate) fn parse(pattern: &str, zone: &str) -> Result<Schedule> {
-    let schedule = Schedule::new(pattern, ListedTimes::Fixed);
-    let schedule = schedule.map_err(|error| Error::invalid("delivery_preferences.schedule", error.to_string()))?;
+    let schedule = Schedule::stored(pattern).map_err(|error| invalid(&error))?;
     Ok(schedule.in_zone(time_zone(zone)?))
+}
+
+fn invalid(error: &InvalidPattern) -> Error {
+    Error::invalid("delivery_preferences.schedule", error.to_string())
 }
 
 /// A warning for each part of the pattern that likely means something other than intended.

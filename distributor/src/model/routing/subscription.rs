@@ -21,7 +21,7 @@ use crate::model::events::generation::Generation;
 use crate::model::messages::distribution::Receiver;
 use crate::model::messages::presentation::{Layout, Presentation, Source};
 use crate::model::messages::terms::Terms;
-use crate::model::reports::schedule::time_zone;
+use crate::model::reports::schedule::{check_pattern, time_zone};
 use crate::model::secrets::vault::Vault;
 use crate::model::task::SubscriptionKey;
 use crate::model::tenants::all_tenants;
@@ -166,8 +166,8 @@ pub(crate) fn shortened(address: &str) -> String {
     format!("{}/{SHORTENED}", server.join("/"))
 }
 
-/// Validates the fields other than the addresses.
-pub(crate) fn check(spec: &Subscription, now: Timestamp) -> Result<()> {
+/// Validates the fields other than the addresses. `stored_pattern` is the schedule that the subscription has before a change.
+pub(crate) fn check(spec: &Subscription, stored_pattern: Option<&str>, now: Timestamp) -> Result<()> {
     let preferences = &spec.delivery_preferences;
     check_name("subscription_id", &spec.subscription_id)?;
     check_name("subscriber_id", &spec.subscriber_id)?;
@@ -175,6 +175,9 @@ pub(crate) fn check(spec: &Subscription, now: Timestamp) -> Result<()> {
     time_zone(&preferences.timezone)?;
     check_distinct("report_types", &spec.report_types)?;
     check_distinct("delivery_preferences.channels", &preferences.channels)?;
+    if let Some(pattern) = preferences.schedule.as_deref().filter(|pattern| Some(*pattern) != stored_pattern) {
+        check_pattern(pattern)?;
+    }
     let invalid = |issue: &str| Err(Error::invalid("delivery_preferences.schedule", issue));
     match (spec.kind(), schedule(spec)?.map(|schedule| schedule.next(now))) {
         (SubscriptionType::Scheduled, None) => return invalid("missing; a scheduled subscription needs one"),
@@ -282,4 +285,31 @@ pub(crate) fn receiver(
         }
     };
     address(spec, channel)?.map(receiver).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_schedule_fires_and_survives_other_changes() {
+        let pattern = "0 7 * * 5#2L";
+        let preferences = json!({ "channels": ["EMAIL"], "schedule": pattern });
+        let spec = json!({
+            "subscription_id": "s",
+            "subscriber_id": "ops",
+            "report_types": ["RISK_REPORT"],
+            "delivery_preferences": preferences,
+        });
+        let spec: Subscription = serde_json::from_value(spec).unwrap();
+        let next = schedule(&spec).unwrap().unwrap().next(Timestamp::EPOCH);
+        assert_eq!(next.unwrap().to_string(), "1970-01-30T07:00:00Z");
+        check(&spec, Some(pattern), Timestamp::EPOCH).unwrap();
+        for before in [None, Some("0 7 * * 5")] {
+            let error = check(&spec, before, Timestamp::EPOCH).unwrap_err();
+            assert_eq!(error.field(), Some("delivery_preferences.schedule"));
+        }
+    }
 }

@@ -3,6 +3,7 @@
 //! That crate cannot be interrupted, and a small schema can ask for exponential work. So `outline` reads which subschemas apply
 //! where, and `work` uses that to bound the time and the stack of a check before it begins. `violation` words the errors.
 
+mod adapt;
 mod outline;
 mod units;
 mod violation;
@@ -24,6 +25,13 @@ const PATTERN_MAX: usize = 2 * 1024 * 1024;
 /// An error of `anyOf` or `oneOf` holds all errors of all alternatives, so it is only built if they are at most this much work.
 const EXPLAINED_MAX: u64 = 100_000;
 
+/// Where a schema comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Request,
+    Database,
+}
+
 #[derive(Debug)]
 pub(crate) struct Schema {
     validator: Validator,
@@ -32,7 +40,7 @@ pub(crate) struct Schema {
 
 impl Schema {
     /// Fails, with a field below `schema`, if the schema is invalid, refers to anything outside itself, or cannot be bounded.
-    pub(crate) fn compile(schema: &Value) -> Result<Self> {
+    pub(crate) fn compile(schema: &Value, origin: Origin) -> Result<Self> {
         check_json("schema", schema, SCHEMA_MAX)?;
         let draft = Draft::Draft202012.detect(schema);
         if draft == Draft::Unknown {
@@ -48,7 +56,15 @@ impl Schema {
             .with_pattern_options(PatternOptions::regex().size_limit(PATTERN_MAX));
         let outline = Outline::read(schema, draft.id_keyword(), &|format| options.is_known_format(draft, format))?;
         work::check_references(&outline)?;
-        let validator = options.build(schema).map_err(|error| violation::of_schema(schema, &error))?;
+        let mut adapted = schema.clone();
+        adapt::each(&mut adapted, &outline, adapt::escape_brackets);
+        let mut validator = options.build(&adapted);
+        if validator.is_err() && origin == Origin::Database {
+            // A stored schema can have an invalid pattern in such an `if`, where it has never checked anything.
+            adapt::each(&mut adapted, &outline, adapt::remove_lone_if);
+            validator = options.build(&adapted);
+        }
+        let validator = validator.map_err(|error| violation::of_schema(&adapted, &error))?;
         Ok(Self { validator, outline })
     }
 
@@ -85,7 +101,7 @@ mod tests {
     use super::*;
 
     fn check(schema: &Value, payload: &Value) -> Result<()> {
-        Schema::compile(schema)?.check("t", "payload", &payload.to_string(), &mut Budget::of_request())
+        Schema::compile(schema, Origin::Request)?.check("t", "payload", &payload.to_string(), &mut Budget::of_request())
     }
 
     /// `$defs` in which each of `count` definitions is made from a reference to the next.
@@ -98,6 +114,36 @@ mod tests {
 
     fn nested(depth: usize, leaf: Value) -> Value {
         (0..depth).fold(leaf, |inner, _| json!([inner]))
+    }
+
+    #[test]
+    fn a_bracket_at_the_start_of_a_class_is_a_character() {
+        for (pattern, matching, other) in [
+            (r"^\[[^]]*\]$", "[ab]", "[a]b]"),
+            ("^[]{}]+[^]]$", "]{a", "]{]"),
+            ("^[^]+[0-9]$", "]\n1", "1"),
+            (r"^\[]]$", "[]]", "]"),
+        ] {
+            let of_value = json!({ "items": { "pattern": pattern } });
+            let of_name = json!({ "patternProperties": { pattern: true }, "additionalProperties": false });
+            for (text, is_valid) in [(matching, true), (other, false)] {
+                assert_eq!(check(&of_value, &json!([text])).is_ok(), is_valid, "{pattern} {text}");
+                assert_eq!(check(&of_name, &json!({ text: 1 })).is_ok(), is_valid, "{pattern} {text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_stored_schema_works_with_an_invalid_pattern_that_checks_nothing() {
+        let schema = json!({
+            "items": { "if": { "pattern": "(?=a)" }, "maxLength": 1 },
+            "if": { "type": "array" },
+            "else": false,
+        });
+        assert_eq!(Schema::compile(&schema, Origin::Request).unwrap_err().field(), Some("schema.items.if.pattern"));
+        let stored = Schema::compile(&schema, Origin::Database).unwrap();
+        let is_valid = |payload| stored.check("t", "payload", payload, &mut Budget::of_request()).is_ok();
+        assert_eq!([r#"["a"]"#, r#"["ab"]"#, "1"].map(is_valid), [true, false, false]);
     }
 
     #[test]
@@ -118,7 +164,7 @@ mod tests {
             (json!({ "properties": { "a": { "type": "text" } } }), "schema.properties.a.type", "\"text\""),
             (json!({ "title": "x".repeat(SCHEMA_MAX) }), "schema", "bytes"),
         ] {
-            let error = Schema::compile(&schema).unwrap_err();
+            let error = Schema::compile(&schema, Origin::Request).unwrap_err();
             assert!(error.field() == Some(field) && error.issue().contains(why), "{error}");
         }
     }

@@ -4,11 +4,12 @@
 //! original is seen running.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use http_client::Credentials;
+use parking_lot::Mutex;
 use register::Epoch;
 use register::identity::{ClusterId, IdentityReport, Mismatch};
 use register::message::RingReply;
@@ -18,7 +19,6 @@ use tokio::sync::Notify;
 use crate::clocks::Clocks;
 use crate::ring::Backend;
 use crate::transport::route::Route;
-use crate::transport::send_queue::lock;
 use crate::transport::{Endpoint, RingCallError};
 
 /// The longest wait for DNS before a call that is not retried.
@@ -76,25 +76,25 @@ impl OwnCluster {
     }
 
     pub(crate) fn id(&self) -> Option<ClusterId> {
-        lock(&self.known).iter().find_map(IdentityReport::cluster)
+        self.known.lock().iter().find_map(IdentityReport::cluster)
     }
 
     pub(crate) fn known(&self) -> Vec<IdentityReport> {
-        lock(&self.known).clone()
+        self.known.lock().clone()
     }
 
     pub(crate) fn set_known(&self, known: Vec<IdentityReport>) {
-        *lock(&self.known) = known;
+        *self.known.lock() = known;
     }
 
     /// Whether this node belongs to the cluster, or did.
     pub(crate) fn has(&self, report: &IdentityReport) -> bool {
-        lock(&self.known).iter().any(|own| own.is_related_to(report))
+        self.known.lock().iter().any(|own| own.is_related_to(report))
     }
 
     /// Joins this node's cluster, unless one was joined already. Returns whether the node belongs to the joined cluster.
     pub(crate) fn join(&self, report: &IdentityReport) -> bool {
-        if lock(&self.known).is_empty() {
+        if self.known.lock().is_empty() {
             self.set_known(vec![report.clone()]);
         }
         self.has(report)
@@ -103,7 +103,7 @@ impl OwnCluster {
     /// Records a stored document that this kvfront finds at its start.
     pub(crate) fn inherit(&self, document: &Document) {
         let listed = document.members().into_iter().chain(&document.ring.nodes).chain(&document.left);
-        lock(&self.inherited).extend(listed.map(|node| Arc::clone(&node.url)));
+        self.inherited.lock().extend(listed.map(|node| Arc::clone(&node.url)));
     }
 
     /// Makes calls to any URL, over a connection of its own.
@@ -130,8 +130,8 @@ impl OwnCluster {
 
     /// `Ok` unless the node that has responded at this URL may be the original of this cluster's files, or a copy of them.
     pub(crate) async fn check_url(&self, backend: &Backend, report: &IdentityReport) -> Result<(), ForeignNode> {
-        let is_inherited = lock(&self.inherited).contains(&backend.url) && !self.is_seed(&backend.url);
-        let is_separated = lock(&self.known).iter().any(|own| own.is_separated_from(report));
+        let is_inherited = self.inherited.lock().contains(&backend.url) && !self.is_seed(&backend.url);
+        let is_separated = self.known.lock().iter().any(|own| own.is_separated_from(report));
         let is_copy = matches!(self.id(), Some(ClusterId::Copied(_)));
         if is_separated && is_inherited && is_copy {
             Err(ForeignNode::Original)
@@ -154,7 +154,7 @@ impl OwnCluster {
         if let Some(proof) = self.proof.get() {
             return proof.clone();
         }
-        let inherited = lock(&self.inherited).clone();
+        let inherited = self.inherited.lock().clone();
         let moved: Vec<_> = self.seeds.iter().filter(|seed| !inherited.contains(&seed.url)).cloned().collect();
         let is_minority = |seeds: usize| 2 * seeds < self.seeds.len();
         if inherited.is_empty() || is_minority(moved.len()) || matches!(self.id(), Some(ClusterId::Copied(_))) {

@@ -9,10 +9,11 @@
 //!
 //! Lists need the database. They fail while it is closed after a failed sync ([`crate::storage::write::recovery`]).
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, RwLock};
 use register::Key;
 use register::message::List;
 use register::scan::ScanRange;
@@ -98,7 +99,7 @@ impl Readers {
 
     /// Uses these connections from here on.
     pub(crate) fn connect(&self, connections: Vec<Connection>) {
-        *self.idle.write().unwrap_or_else(PoisonError::into_inner) = Mutex::new(connections);
+        *self.idle.write() = Mutex::new(connections);
     }
 
     /// Runs `work` on a blocking thread.
@@ -151,13 +152,13 @@ impl Readers {
     {
         let (view, idle) = (Arc::clone(view), Arc::clone(&self.idle));
         let task = self.in_thread(move || {
-            let idle = idle.read().unwrap_or_else(PoisonError::into_inner);
-            let Some(mut connection) = (!view.has_damaged_database()).then(|| lock(&idle).pop()).flatten() else {
+            let idle = idle.read();
+            let Some(mut connection) = (!view.has_damaged_database()).then(|| idle.lock().pop()).flatten() else {
                 let reason = "the disk has failed, and the database is being reopened; retry".to_owned();
                 return Err(StoreError::Failed { reason });
             };
             let result = read_snapshot(&mut connection, &view, read).inspect_err(|error| view.check_error(error));
-            lock(&idle).push(connection);
+            idle.lock().push(connection);
             result.map_err(|error| StoreError::Failed { reason: format!("cannot read the database: {error}") })
         });
         task.await?
@@ -321,11 +322,6 @@ impl InlineReads {
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn lock<T>(idle: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The list is valid after every push and pop, even after a panic.
-    idle.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

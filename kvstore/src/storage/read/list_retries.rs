@@ -1,8 +1,9 @@
 //! Prevents starvation of list reads. A commit that goes directly into the heap invalidates their snapshots, so they retry. On a nearly
 //! full disk every commit does that, so the writer briefly waits for them.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 /// The longest time that one commit waits for lists.
 const MAX_WAIT: Duration = Duration::from_millis(50);
@@ -19,24 +20,19 @@ pub(crate) struct ListRetry<'a>(&'a ListRetries);
 
 impl ListRetries {
     pub(crate) fn add(&self) -> ListRetry<'_> {
-        *self.lock() += 1;
+        *self.count.lock() += 1;
         ListRetry(self)
     }
 
     /// Blocks until there is none, or for [`MAX_WAIT`].
     pub(crate) fn wait(&self) {
-        drop(self.ended.wait_timeout_while(self.lock(), MAX_WAIT, |count| *count > 0));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, usize> {
-        // A single number is always valid, so poisoning is harmless.
-        self.count.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ended.wait_while_for(&mut self.count.lock(), |count| *count > 0, MAX_WAIT);
     }
 }
 
 impl Drop for ListRetry<'_> {
     fn drop(&mut self) {
-        *self.0.lock() -= 1;
+        *self.0.count.lock() -= 1;
         self.0.ended.notify_one();
     }
 }

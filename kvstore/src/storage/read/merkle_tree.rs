@@ -1,8 +1,8 @@
 //! The node's Merkle tree, for anti-entropy. The writer updates it; coordinators compare its hashes with other replicas'.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use register::partition::partition_of;
 use register::repair::merkle::{LEAVES_PER_PARTITION, MerkleTree};
 use register::scan::Partitions;
@@ -11,6 +11,7 @@ use register::{Ballot, Key};
 /// The tree. Its mutex is held for memory operations only.
 #[derive(Debug)]
 pub(crate) struct SharedTree {
+    /// Its sums are updated in place. If the writer panics in the middle, it rebuilds them.
     tree: Mutex<MerkleTree>,
     /// Partitions whose hashes still include a damaged record that was replaced.
     outdated: Mutex<Option<Partitions>>,
@@ -25,7 +26,7 @@ impl SharedTree {
 
     /// Applies changes: a key, its accepted ballot before, and its accepted ballot after.
     pub(crate) fn change<'a>(&self, changes: impl Iterator<Item = (&'a Key, Ballot, Ballot)>) {
-        let mut tree = lock(&self.tree);
+        let mut tree = self.tree.lock();
         for (key, before, after) in changes {
             tree.change(key, before, after);
         }
@@ -33,38 +34,38 @@ impl SharedTree {
 
     /// Replaces the tree by one in which no partition is outdated.
     pub(crate) fn reset(&self, tree: MerkleTree) {
-        *lock(&self.tree) = tree;
-        *lock(&self.outdated) = None;
+        *self.tree.lock() = tree;
+        *self.outdated.lock() = None;
     }
 
     /// Records that the hashes of this key's partition have to be recomputed.
     pub(crate) fn outdate(&self, key: &Key) {
         for outdated in [&self.outdated, &self.newly_outdated] {
-            lock(outdated).get_or_insert_default().insert(partition_of(key));
+            outdated.lock().get_or_insert_default().insert(partition_of(key));
         }
     }
 
     fn outdated(&self) -> Option<Partitions> {
-        lock(&self.outdated).clone()
+        self.outdated.lock().clone()
     }
 
     /// Records that these partitions hold nothing.
     pub(crate) fn clear(&self, emptied: &Partitions) {
-        lock(&self.tree).clear(|partition| emptied.contains(partition));
+        self.tree.lock().clear(|partition| emptied.contains(partition));
     }
 
     /// The outdated partitions, if any, and a copy of the tree (half a megabyte) in which they are empty.
     pub(crate) fn begin_rehash(&self) -> Option<(Partitions, MerkleTree)> {
-        let (outdated, mut tree) = (self.outdated()?, lock(&self.tree).clone());
-        *lock(&self.newly_outdated) = None;
+        let (outdated, mut tree) = (self.outdated()?, self.tree.lock().clone());
+        *self.newly_outdated.lock() = None;
         tree.clear(|partition| outdated.contains(partition));
         Some((outdated, tree))
     }
 
     /// Replaces the tree by that copy, once it has all keys.
     pub(crate) fn end_rehash(&self, tree: MerkleTree) {
-        *lock(&self.tree) = tree;
-        *lock(&self.outdated) = lock(&self.newly_outdated).take();
+        *self.tree.lock() = tree;
+        *self.outdated.lock() = self.newly_outdated.lock().take();
     }
 
     /// The root of every partition, or the leaves of the given partitions, in their order. Those of `stale` partitions are zero.
@@ -85,7 +86,7 @@ impl SharedTree {
                 hash
             }
         };
-        let tree = lock(&self.tree);
+        let tree = self.tree.lock();
         let Some(partitions) = partitions else {
             let damaged: HashSet<usize> = damaged.iter().map(|leaf| leaf / LEAVES_PER_PARTITION).collect();
             let roots = tree.roots().into_iter().enumerate();
@@ -97,9 +98,4 @@ impl SharedTree {
         };
         partitions.iter().flat_map(|partition| leaves(usize::from(*partition))).collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The sums are updated in place. If the writer panics in the middle, it rebuilds them.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

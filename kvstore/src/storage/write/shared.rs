@@ -1,8 +1,9 @@
 //! The state that the writer shares with readers.
 
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use register::identity::Identity;
 use tokio::sync::{Notify, watch};
 
@@ -74,10 +75,10 @@ impl SharedIdentity {
 
     pub(crate) fn get(&self) -> Option<Identity> {
         // A single assignment cannot be left half done.
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     pub(crate) fn set(&self, identity: Option<Identity>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = identity;
+        *self.0.write() = identity;
     }
 }

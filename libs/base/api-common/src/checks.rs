@@ -6,7 +6,6 @@ use error::{Error, Result};
 use http::HeaderMap;
 use serde::Serialize;
 use serde_json::Value;
-use text::hex;
 
 pub use self::dates::{date, period};
 
@@ -113,5 +112,5 @@ pub fn take_key(headers: &HeaderMap, option: &mut Option<String>) -> Result<()> 
 pub fn hash_of(request: &impl Serialize) -> String {
     let json = serde_json::to_vec(request).unwrap_or_default();
     let hash = ring::digest::digest(&ring::digest::SHA256, &json);
-    hex(hash.as_ref())
+    base16ct::lower::encode_string(hash.as_ref())
 }

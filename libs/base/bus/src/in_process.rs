@@ -4,17 +4,17 @@
 //! with it.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::disposition::{Disposition, QueueKind, retry_delay};
 use crate::limits::{self, BROADCAST_QUEUE_MAX, DEAD_QUEUE_MAX, WORK_QUEUE_MAX};
-use crate::lock::lock;
 use crate::{Acker, Bus, Delivery, Fanout, PublishError, Subscription, Topic};
 
 /// A bus without a broker. Clone the `Arc` to share it; queues exist as long as the bus does.
@@ -99,7 +99,7 @@ struct Queues {
 
 impl Queues {
     fn work(&self, topic: &Topic) -> Arc<Queue> {
-        let mut work = lock(&self.work);
+        let mut work = self.work.lock();
         if let Some(queue) = work.get(&topic.name) {
             return Arc::clone(queue);
         }
@@ -109,7 +109,7 @@ impl Queues {
     }
 
     fn subscribers(&self, topic: &Topic) -> Vec<Arc<Queue>> {
-        let mut broadcast = lock(&self.broadcast);
+        let mut broadcast = self.broadcast.lock();
         let Some(queues) = broadcast.get_mut(&topic.name) else {
             return Vec::new();
         };
@@ -119,7 +119,7 @@ impl Queues {
 
     fn add_subscriber(&self, topic: &Topic) -> Arc<Queue> {
         let queue = Arc::new(Queue::new(topic));
-        let mut broadcast = lock(&self.broadcast);
+        let mut broadcast = self.broadcast.lock();
         let queues = broadcast.entry(topic.name.clone()).or_default();
         // Removes queues of former subscribers, even if nobody publishes.
         queues.retain(|queue| queue.strong_count() > 0);
@@ -168,7 +168,7 @@ impl Queue {
 
     /// Appends a message. A full work queue refuses it, and other queues drop their oldest message.
     fn push(&self, message: Message) -> Result<(), Full> {
-        let mut messages = lock(&self.messages);
+        let mut messages = self.messages.lock();
         if messages.len() >= self.limit {
             if self.role == QueueKind::Work {
                 return Err(Full { limit: self.limit });
@@ -187,7 +187,7 @@ impl Queue {
     /// Returns a message to its queue, even if the queue is full. The queue can exceed its limit by at most the sum of
     /// all prefetches.
     fn put_back(&self, message: Message) {
-        lock(&self.messages).push_front(message);
+        self.messages.lock().push_front(message);
         self.ready.add_permits(1);
     }
 
@@ -195,7 +195,7 @@ impl Queue {
     async fn pop(&self) -> Message {
         let permit = self.ready.acquire().await.expect("the semaphore of a queue is never closed");
         permit.forget();
-        let mut message = lock(&self.messages).pop_front().expect("there is a message for every permit");
+        let mut message = self.messages.lock().pop_front().expect("there is a message for every permit");
         message.deliveries = message.deliveries.saturating_add(1);
         message
     }

@@ -31,7 +31,6 @@ use bytes::Bytes;
 mod disposition;
 mod in_process;
 pub mod limits;
-mod lock;
 mod rabbit;
 mod settings;
 #[cfg(feature = "testing")]

@@ -78,8 +78,9 @@ pub fn offset_ms() -> impl Fn() -> i64 + Send + Sync + 'static {
 #[cfg(debug_assertions)]
 mod test_offset {
     use std::path::PathBuf;
-    use std::sync::{Mutex, PoisonError};
     use std::time::{Duration, Instant};
+
+    use parking_lot::Mutex;
 
     /// The variable with the file's name.
     const OFFSET_FILE_VARIABLE: &str = "TEST_CLOCK_OFFSET_FILE";
@@ -91,7 +92,7 @@ mod test_offset {
         let last = Mutex::new(None);
         move || {
             let Some(file) = &file else { return 0 };
-            let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last = last.lock();
             match *last {
                 Some((read_at, offset_ms)) if Instant::now() < read_at + READ_AGAIN_AFTER => offset_ms,
                 _ => {

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use http::{HeaderMap, HeaderValue, Uri};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::check::{ConnectionCheck, NewConnection, Pending};
 use crate::lookup::leads_to;
@@ -19,7 +19,7 @@ pub const CLUSTER_HEADER: &str = "dronedispatch-cluster";
 /// The last accepted cluster of each `host:port`. Only configured peers are entered.
 fn clusters() -> MutexGuard<'static, BTreeMap<String, String>> {
     static CLUSTERS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
-    CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner)
+    CLUSTERS.lock()
 }
 
 /// Accepts the peer at `addr` for `authority` (`host:port`), and remembers the cluster that it has `shown`. Peers that have never

@@ -67,7 +67,7 @@ pub struct Credentials {
 /// # Errors
 /// The key has characters that no header may have.
 pub fn bearer(key: &str) -> Result<HeaderValue, InvalidHeaderValue> {
-    let mut value = HeaderValue::try_from(format!("Bearer {}", key.trim()))?;
+    let mut value = HeaderValue::from_bytes(format!("Bearer {}", key.trim()).as_bytes())?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -116,7 +116,7 @@ impl Lookups {
         name: String,
         query: impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static,
     ) -> Entry {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.lock();
         let (previous, last_good) = match entries.get(&name) {
             Some(entry) if entry.is_running() => return entry.clone(),
             Some(entry) => (entry.last(), entry.last_good.clone()),

@@ -1,10 +1,11 @@
 //! Claims jobs and runs them until shutdown.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Clock;
 use db::{Database, DbError};
+use parking_lot::Mutex;
 use service::{Heartbeat, Shutdown};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -70,7 +71,7 @@ struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        lock(&self.lanes).end_job(&self.job, self.is_lane_up);
+        self.lanes.lock().end_job(&self.job, self.is_lane_up);
     }
 }
 
@@ -164,7 +165,7 @@ impl<H: Handler> Worker<H> {
         let oldest_first = claims % OLDEST_FIRST_EVERY == OLDEST_FIRST_EVERY - 1;
         self.db
             .write(move |tx| {
-                let room = |lane: &str| lock(&lanes).room(lane);
+                let room = |lane: &str| lanes.lock().room(lane);
                 claim_within(tx, &name, now.as_millis(), places, oldest_first, &room, &|tx| {
                     handler.after_downtime(tx, now)
                 })
@@ -173,7 +174,7 @@ impl<H: Handler> Worker<H> {
     }
 
     fn place(&self, job: Job) -> Place {
-        lock(&self.lanes).begin_job(&job);
+        self.lanes.lock().begin_job(&job);
         Place { lanes: Arc::clone(&self.lanes), job: Arc::new(job), is_lane_up: true }
     }
 
@@ -205,9 +206,4 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
         tracing::error!(%error, "the task of a job failed");
     }
-}
-
-fn lock(lanes: &Mutex<Lanes>) -> MutexGuard<'_, Lanes> {
-    // No panic can leave the map half changed.
-    lanes.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,8 +4,10 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 /// Log lines beyond this size are dropped.
 const MAX_BYTES: usize = 1 << 20;
@@ -53,22 +55,22 @@ impl Queue {
 
     pub(crate) fn wait_until_empty(&self) {
         let is_busy = |state: &mut State| state.bytes > 0 && !state.is_stalled;
-        if let Ok((mut state, wait)) = self.emptied.wait_timeout_while(self.lock(), FLUSH_TIMEOUT, is_busy) {
-            state.is_stalled |= wait.timed_out();
-        }
+        let mut state = self.state.lock();
+        let wait = self.emptied.wait_while_for(&mut state, is_busy, FLUSH_TIMEOUT);
+        state.is_stalled |= wait.timed_out();
     }
 
     /// Lets the next wait take its full time, even if the last one timed out.
     pub(crate) fn forget_stall(&self) {
-        self.lock().is_stalled = false;
+        self.state.lock().is_stalled = false;
     }
 
     pub(crate) fn dropped(&self) -> u64 {
-        self.lock().dropped
+        self.state.lock().dropped
     }
 
     fn push(&self, line: Vec<u8>, max_bytes: usize, lane: fn(&mut State) -> &mut VecDeque<Vec<u8>>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.bytes + line.len() > max_bytes {
             state.dropped += 1;
             return;
@@ -85,15 +87,15 @@ impl Queue {
     fn drain(&self, mut out: Box<dyn Write + Send>) {
         let mut reported = 0;
         loop {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let Some(line) = state.messages.pop_front().or_else(|| state.lines.pop_front()) else {
                 self.emptied.notify_all();
-                drop(self.filled.wait(state));
+                self.filled.wait(&mut state);
                 continue;
             };
             drop(state);
             let is_written = out.write_all(&line).is_ok();
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.bytes -= line.len();
             state.dropped += u64::from(!is_written);
             state.is_stalled = false;
@@ -103,10 +105,6 @@ impl Queue {
                 tracing::warn!(lines, "log lines were dropped, because their reader did not keep up");
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

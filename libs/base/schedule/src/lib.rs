@@ -33,15 +33,6 @@ pub fn time_zone(name: &str) -> Result<TimeZone, InvalidZone> {
     TimeZone::get(name).map_err(|error| InvalidZone(name.to_owned(), error.to_string()))
 }
 
-/// What a list or range of times, such as `30 2,14 * * *`, is when clocks change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ListedTimes {
-    /// Fixed times, as in Vixie cron. Reports and workflows both use this.
-    Fixed,
-    /// An interval.
-    Interval,
-}
-
 /// A pattern such as `0 7 * * *`, and its time zone.
 #[derive(Debug, Clone)]
 pub struct Schedule {
@@ -55,12 +46,31 @@ impl Schedule {
     ///
     /// # Errors
     /// It is no pattern.
-    pub fn new(pattern: &str, listed: ListedTimes) -> Result<Self, InvalidPattern> {
-        let rule = match listed {
-            ListedTimes::Fixed => FixedTimeRule::NoWildcard,
-            ListedTimes::Interval => FixedTimeRule::SingleValue,
-        };
-        let cron = CronParser::builder().fixed_time_rule(rule).build().parse(pattern);
+    pub fn new(pattern: &str) -> Result<Self, InvalidPattern> {
+        Self::read(pattern, pattern)
+    }
+
+    /// Like [`Self::new`], for a pattern that was accepted and stored. Such a pattern can have text between a weekday and a final `L`, as
+    /// in `5#2L`, and then means the month's last such weekday.
+    ///
+    /// # Errors
+    /// It is no pattern.
+    pub fn stored(pattern: &str) -> Result<Self, InvalidPattern> {
+        let mut fields: Vec<String> = pattern.split_whitespace().map(str::to_uppercase).collect();
+        let weekday_field = USUAL_FIELDS - usize::from(fields.len() <= USUAL_FIELDS);
+        if let Some(weekdays) = fields.get_mut(weekday_field) {
+            let plain = |entry: &str| match entry.split_once(['#', 'L']) {
+                Some((weekday, _)) if entry.ends_with('L') => format!("{weekday}#L"),
+                _ => entry.to_owned(),
+            };
+            *weekdays = weekdays.split(',').map(plain).collect::<Vec<_>>().join(",");
+        }
+        Self::read(pattern, &fields.join(" "))
+    }
+
+    fn read(pattern: &str, meaning: &str) -> Result<Self, InvalidPattern> {
+        // When clocks change, a list or range such as `30 2,14 * * *` counts as fixed times, as in Vixie cron.
+        let cron = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build().parse(meaning);
         Ok(Self {
             cron: cron.map_err(|error| InvalidPattern(pattern.to_owned(), error.to_string()))?,
             zone: TimeZone::UTC,
@@ -139,7 +149,6 @@ fn instant(local: &ZonedDateTime) -> Timestamp {
 
 #[cfg(test)]
 mod tests {
-    use super::ListedTimes::{Fixed, Interval};
     use super::*;
 
     fn at(text: &str) -> Timestamp {
@@ -149,20 +158,18 @@ mod tests {
     #[test]
     fn clocks_that_change_are_followed_in_both_directions() {
         // In Rome, 02:00 to 03:00 is missing on 29 March 2026, and occurs twice on 25 October.
-        for (pattern, listed, day, expected) in [
-            ("0 7 * * *", Fixed, "03-29", &["05:00"][..]),
-            ("0 7 * * *", Fixed, "10-25", &["06:00"]),
-            ("30 2 * * *", Interval, "03-29", &["01:00"]),
-            ("30 2 * * *", Interval, "10-25", &["00:30"]),
-            ("30 2,14 * * *", Fixed, "03-29", &["01:00", "12:30"]),
-            ("30 2,14 * * *", Fixed, "10-25", &["00:30", "13:30"]),
-            ("30 2,14 * * *", Interval, "03-29", &["12:30"]),
-            ("30 2,14 * * *", Interval, "10-25", &["00:30", "01:30", "13:30"]),
-            ("*/30 2 * * *", Fixed, "03-29", &[]),
-            ("*/30 2 * * *", Fixed, "10-25", &["00:00", "00:30", "01:00", "01:30"]),
+        for (pattern, day, expected) in [
+            ("0 7 * * *", "03-29", &["05:00"][..]),
+            ("0 7 * * *", "10-25", &["06:00"]),
+            ("30 2 * * *", "03-29", &["01:00"]),
+            ("30 2 * * *", "10-25", &["00:30"]),
+            ("30 2,14 * * *", "03-29", &["01:00", "12:30"]),
+            ("30 2,14 * * *", "10-25", &["00:30", "13:30"]),
+            ("*/30 2 * * *", "03-29", &[]),
+            ("*/30 2 * * *", "10-25", &["00:00", "00:30", "01:00", "01:30"]),
         ] {
             let rome = time_zone("Europe/Rome").unwrap();
-            let schedule = Schedule::new(pattern, listed).unwrap().in_zone(rome);
+            let schedule = Schedule::new(pattern).unwrap().in_zone(rome);
             let utc = |time: &str| at(&format!("2026-{day}T{time}:00Z"));
             let expected: Vec<_> = expected.iter().copied().map(utc).collect();
             let (start, end) = (Timestamp::from_millis(utc("00:00").as_millis() - 1), utc("20:00"));
@@ -174,8 +181,26 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_pattern_keeps_its_meaning() {
+        let times = |schedule: Schedule| schedule.after(Timestamp::EPOCH).take(9).collect::<Vec<_>>();
+        for (stored, meant) in [
+            ("0 7 * * 5#2L", "0 7 * * 5L"),
+            ("0 7 * jul frill", "0 7 * 7 5L"),
+            ("0 0 7 * JUL 1#1,3-5#2l", "0 7 * 7 1#1,3-5#L"),
+            ("0 0 7 L * +5#9L *", "0 7 L * +5L"),
+        ] {
+            assert!(Schedule::new(stored).is_err(), "{stored}");
+            assert_eq!(Schedule::stored(stored).unwrap().pattern(), stored);
+            assert_eq!(times(Schedule::stored(stored).unwrap()), times(Schedule::new(meant).unwrap()), "{stored}");
+        }
+        for usual in ["@daily", " 0 7 L JUL * ", "0 7 * * 5#2", "0 7 * * 5L", "0 0 7 L JUL ?"] {
+            assert_eq!(times(Schedule::stored(usual).unwrap()), times(Schedule::new(usual).unwrap()), "{usual}");
+        }
+    }
+
+    #[test]
     fn mistakes_are_found() {
-        let read = |pattern| Schedule::new(pattern, Fixed);
+        let read = Schedule::new;
         assert!(read("7 o'clock").unwrap_err().to_string().contains("expected minute"));
         assert!(time_zone("Rome").unwrap_err().to_string().contains("expected a name"));
         assert_eq!(read("0 0 30 2 *").unwrap().next(Timestamp::EPOCH), None, "30 February");

@@ -1,7 +1,8 @@
 //! Prometheus metrics: one registry per service, so that several services in one process stay separate.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::histogram::Histogram;
@@ -30,13 +31,13 @@ impl Metrics {
     /// Registers a metric as `name` and returns it. The service's prefix and, for counters, `_total` are added
     /// automatically.
     pub fn register<M: Metric + Clone>(&self, name: &str, help: &str, metric: M) -> M {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).register(name, help, metric.clone());
+        self.0.lock().register(name, help, metric.clone());
         metric
     }
 
     /// Registers metrics that are computed for each scrape.
     pub(crate) fn collect(&self, collector: Box<dyn Collector>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).register_collector(collector);
+        self.0.lock().register_collector(collector);
     }
 
     /// Registers a latency histogram in seconds.
@@ -49,7 +50,7 @@ impl Metrics {
     pub fn render(&self) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail, so neither can encoding.
-        let _ = encode(&mut text, &self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let _ = encode(&mut text, &self.0.lock());
         text
     }
 }

@@ -11,9 +11,10 @@ pub(crate) mod readiness;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
@@ -83,7 +84,7 @@ impl Tasks {
     pub fn check(&self, name: &'static str, max_silence: Duration) -> Heartbeat {
         let check =
             Check { max_silence, is_required: true, last_success: None, last_error: None, expires_at_sec: None };
-        lock(&self.checks).insert(name, check);
+        self.checks.lock().insert(name, check);
         Heartbeat { name, checks: Arc::clone(&self.checks) }
     }
 
@@ -156,15 +157,10 @@ impl Heartbeat {
     }
 
     fn update(&self, change: impl FnOnce(&mut Check)) {
-        if let Some(check) = lock(&self.checks).get_mut(self.name) {
+        if let Some(check) = self.checks.lock().get_mut(self.name) {
             change(check);
         }
     }
-}
-
-fn lock(checks: &Mutex<Checks>) -> MutexGuard<'_, Checks> {
-    // No panic can leave the map half changed, so a poisoned lock is still good.
-    checks.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -134,7 +134,9 @@ pub fn secret_in(path: &Path, may_be_binary: bool) -> Result<String, String> {
     }
     let text = match String::from_utf8(bytes) {
         Ok(text) => text,
-        Err(error) if may_be_binary && error.as_bytes().len() >= RANDOM_BYTES_MIN => text::hex(error.as_bytes()),
+        Err(error) if may_be_binary && error.as_bytes().len() >= RANDOM_BYTES_MIN => {
+            base16ct::lower::encode_string(error.as_bytes())
+        }
         Err(_) => return Err("stream did not contain valid UTF-8".to_owned()),
     };
     // Windows editors put a byte-order mark first.

@@ -26,9 +26,9 @@ pub enum TextError {
         /// The line's text; � stands for what cannot be read.
         found: String,
     },
-    /// UTF-16 with half a character.
-    #[error("UTF-16 text with an incomplete character; expected a complete file, or UTF-8")]
-    HalfCharacter,
+    /// Bytes that are not valid in this other encoding.
+    #[error("{0} text with an incomplete or invalid character; expected valid {0}, or UTF-8")]
+    Malformed(&'static str),
     /// Damaged or cut off.
     #[error("gzip data that cannot be unpacked ({0}); expected a whole file")]
     BrokenGzip(String),

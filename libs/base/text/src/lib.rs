@@ -20,16 +20,14 @@ mod decode;
 pub mod duration;
 mod error;
 pub mod event_stream;
-mod hex;
 mod lines;
 pub mod shorten;
 pub mod time;
-mod utf16;
+mod unpack;
 
-pub use self::decode::{decode, plain, read_all, reader};
+pub use self::decode::{declared_charset, decode, decode_as, plain, read_all, reader};
 pub use self::error::TextError;
 pub use self::lines::{Line, Lines, with_line_feeds};
-pub use hex::hex;
 
 #[cfg(test)]
 mod tests;

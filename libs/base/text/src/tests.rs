@@ -7,7 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use proptest::prelude::{any, proptest};
 
-use crate::{Lines, TextError, decode, plain, reader};
+use crate::{Lines, TextError, declared_charset, decode, decode_as, plain, read_all, reader};
 
 const MAX: usize = 1 << 20;
 
@@ -40,19 +40,31 @@ fn every_form_is_the_same_text() {
         ("UTF-8 with mark", marked.as_bytes().to_vec()),
         ("UTF-16 LE with mark", utf16(&marked, u16::to_le_bytes)),
         ("UTF-16 BE with mark", utf16(&marked, u16::to_be_bytes)),
-        ("UTF-16 LE", utf16(text, u16::to_le_bytes)),
-        ("UTF-16 BE", utf16(text, u16::to_be_bytes)),
         ("gzip", gzip(text.as_bytes())),
         ("gzip in two parts", [gzip(&text.as_bytes()[..9]), gzip(&text.as_bytes()[9..])].concat()),
         ("gzip of UTF-16", gzip(&utf16(&marked, u16::to_le_bytes))),
     ];
     for (name, bytes) in forms {
         assert_eq!(decode(&bytes, MAX).unwrap(), text, "{name}");
+        assert_eq!(*plain(&bytes, text.len()).unwrap(), *text.as_bytes(), "{name}");
+        assert_eq!(read_all(Slow(&bytes), text.len()).unwrap(), text.as_bytes(), "{name}");
         let mut read = String::new();
         reader(Slow(&bytes)).unwrap().read_to_string(&mut read).unwrap();
         assert_eq!(read, text, "{name}, a byte at a time");
     }
     assert!(matches!(decode(marked.as_bytes(), MAX).unwrap(), Cow::Borrowed(_)));
+}
+
+#[test]
+fn a_mark_decides_before_a_declared_charset() {
+    let read = |bytes: &[u8], kind| decode_as(bytes, declared_charset(kind).unwrap(), MAX).unwrap().into_owned();
+    assert_eq!(read(b"Caf\xE9", "text/plain;charset=\"Latin1\""), "Café");
+    assert_eq!(read(&gzip(&utf16("Café", u16::to_be_bytes)), "application/json; charset=UTF-16BE"), "Café");
+    assert_eq!(read("\u{FEFF}Café".as_bytes(), "text/plain; charset=latin1"), "Café");
+    assert_eq!(read(&utf16("\u{FEFF}Café", u16::to_be_bytes), "text/plain; charset=utf-16"), "Café");
+    for kind in ["", "text/plain", "text/plain; charset=binary", "text/plain; charset=iso-2022-kr"] {
+        assert_eq!(declared_charset(kind), None, "{kind}");
+    }
 }
 
 #[test]
@@ -65,8 +77,8 @@ fn what_is_no_text_says_what_it_is() {
         (b"\x28\xB5\x2F\xFD\x04", "zstd -d"),
         (&gzip(&gzip(text)), "compressed twice"),
         (cut, "gzip data that cannot be unpacked"),
-        (&half, "an incomplete character"),
-        (b"\xFF\xFE\0\xD8a\0", "an incomplete character"),
+        (&half, "UTF-16LE text with an incomplete or invalid character"),
+        (b"\xFF\xFE\0\xD8a\0", "UTF-16LE text with an incomplete or invalid character"),
         (b"one\r\ntwo\rCaf\xE9 Roma\nfour", "line 3: \"Caf\u{FFFD} Roma\" is not UTF-8"),
         (b"one\n\xE9", "line 2: "),
         (b"\xE9", "line 1: "),
@@ -83,6 +95,7 @@ fn a_small_file_cannot_become_a_large_text() {
     let packed = gzip(&vec![b'x'; 100_000]);
     assert_eq!(decode(&packed, 100_000).unwrap().len(), 100_000);
     assert_eq!(decode(&packed, 99_999), Err(TextError::TooLarge { max_bytes: 99_999 }));
+    assert_eq!(plain(&packed, 10), Err(TextError::TooLarge { max_bytes: 10 }));
     assert_eq!(decode(b"1234", 3), Err(TextError::TooLarge { max_bytes: 3 }));
 }
 
@@ -114,15 +127,5 @@ proptest! {
     #[test]
     fn any_bytes_are_an_answer(bytes in any::<Vec<u8>>()) {
         let _ = decode(&bytes, MAX);
-    }
-}
-
-#[test]
-fn characters_may_be_cut_between_pieces() {
-    // Each helicopter has two units, and the reader works in pieces of 8,192 units.
-    for before in 8_188..8_194 {
-        let text = "x".repeat(before) + "🚁🚁é";
-        let saved = utf16(&format!("\u{FEFF}{text}"), u16::to_be_bytes);
-        assert!(decode(&saved, MAX).unwrap() == text, "{before}");
     }
 }

@@ -1,121 +1,106 @@
-//! Dates, and the times in logs. The parsers are written by hand, because the formats are fixed and every line has a time.
-//! The calendar is jiff's.
+//! The times in logs and in JSON, as Unix milliseconds.
+//!
+//! The arithmetic uses civil times, because jiff's `Timestamp` ends before `9999-12-31`, which people write for "never".
+
+use std::cell::Cell;
 
 use jiff::SignedDuration;
-use jiff::civil::Date;
+use jiff::civil::DateTime;
+use jiff::fmt::strtime;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
-/// Milliseconds in a day.
-const MS_PER_DAY: i64 = 86_400_000;
-/// The day of Unix time 0.
-const EPOCH: Date = Date::constant(1970, 1, 1);
+/// Unix time 0.
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+/// The length of `2026-11-21T21:49:14`.
+const SECONDS_END: usize = 19;
+/// The length of `21/Nov/2025:05:59:25 +0000`, which is the longest text of a whole second.
+const SECOND_BYTES: usize = 26;
 
-/// Parses a time such as `2026-11-21T21:49:14.123456789Z`, which Docker and others put in front of lines. It may have
-/// any number of decimals, and a zone such as `Z`, `+01:00` or `+0100`. Returns Unix milliseconds and the length of the
-/// time in bytes.
+/// The last minute that was parsed. Neighbouring lines of a large log share it, and parsing it again would double the time a line takes.
+struct LastMinute(Cell<([u8; SECOND_BYTES], Option<u64>)>);
+
+impl LastMinute {
+    const fn new() -> Self {
+        Self(Cell::new(([0; SECOND_BYTES], None)))
+    }
+
+    /// The Unix milliseconds of `text`, whose seconds end at `end`. `parse` gets the text of the minute's beginning.
+    fn read(&self, mut text: [u8; SECOND_BYTES], end: usize, parse: impl FnOnce(&[u8]) -> Option<u64>) -> Option<u64> {
+        let second = match text[end - 3..end] {
+            [b':', tens @ b'0'..=b'5', ones @ b'0'..=b'9'] => (tens - b'0') * 10 + (ones - b'0'),
+            // A leap second.
+            [b':', b'6', b'0'] => 60,
+            _ => return None,
+        };
+        text[end - 2..end].fill(b'0');
+        if self.0.get().0 != text {
+            self.0.set((text, parse(&text)));
+        }
+        Some(self.0.get().1? + u64::from(second) * 1_000)
+    }
+}
+
+/// Parses a time such as `2026-11-21T21:49:14.123456789Z`, which Docker and others put in front of lines. It may have any number of
+/// decimals, and needs a zone such as `Z`, `+01:00` or `+0100`. Returns Unix milliseconds and the length of the time in bytes.
 #[must_use]
 pub fn rfc3339(text: &[u8]) -> Option<(u64, usize)> {
-    let day = days(number(text, 0, 4)?, number(text, 5, 2)?, number(text, 8, 2)?)?;
-    if text.get(4) != Some(&b'-') || text.get(7) != Some(&b'-') || text.get(10) != Some(&b'T') {
-        return None;
-    }
-    let mut ms = clock(text, 11)?;
-    let mut end = 19;
-    if text.get(end) == Some(&b'.') {
-        let mut unit_ms = 100;
-        end += 1;
-        while let Some(digit) = text.get(end).filter(|byte| byte.is_ascii_digit()) {
-            ms += i64::from(digit - b'0') * unit_ms;
-            unit_ms /= 10;
-            end += 1;
-        }
-    }
-    if text.get(end) == Some(&b'Z') {
-        end += 1;
-    } else {
-        let has_colon = text.get(end + 3) == Some(&b':');
-        ms -= offset_ms(text, end, has_colon)?;
-        end += 5 + usize::from(has_colon);
-    }
-    Some((u64::try_from(day * MS_PER_DAY + ms).ok()?, end))
+    thread_local!(static LAST: LastMinute = const { LastMinute::new() });
+    let (clock, rest) = text.split_first_chunk::<SECONDS_END>().filter(|(clock, _)| clock[10] == b'T')?;
+    let (decimals, rest) = match rest {
+        [b'.', rest @ ..] => rest.split_at(rest.iter().take_while(|byte| byte.is_ascii_digit()).count()),
+        _ => (&[][..], rest),
+    };
+    let zone = match rest {
+        [b'Z', ..] => &rest[.."Z".len()],
+        [_, _, _, b':', ..] => rest.get(.."+01:00".len())?,
+        _ => rest.get(.."+0100".len())?,
+    };
+    let (mut second, len) = ([0; SECOND_BYTES], SECONDS_END + zone.len());
+    second[..SECONDS_END].copy_from_slice(clock);
+    second[SECONDS_END..len].copy_from_slice(zone);
+    let parse = |minute: &[u8]| {
+        let pieces = Pieces::parse(&minute[..len]).ok()?;
+        unix_ms(pieces.date().to_datetime(pieces.time()?), pieces.to_numeric_offset()?)
+    };
+    let whole_ms = LAST.with(|last| last.read(second, SECONDS_END, parse))?;
+    let part_ms: u64 = decimals.iter().zip([100, 10, 1]).map(|(digit, unit)| u64::from(digit - b'0') * unit).sum();
+    Some((whole_ms + part_ms, text.len() - rest.len() + zone.len()))
 }
 
 /// Parses a text such as `21/Nov/2025:05:59:25 +0000` as Unix milliseconds. Nothing may follow.
 #[must_use]
 pub fn common_log(text: &[u8]) -> Option<u64> {
-    const MONTHS: [&[u8]; 12] =
-        [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];
-    if text.len() != 26 || text[2] != b'/' || text[6] != b'/' || text[11] != b':' || text[20] != b' ' {
-        return None;
-    }
-    let month = (1..).zip(MONTHS).find(|(_, name)| *name == &text[3..6])?.0;
-    let day = days(number(text, 7, 4)?, month, number(text, 0, 2)?)?;
-    let ms = clock(text, 12)? - offset_ms(text, 21, false)?;
-    u64::try_from(day * MS_PER_DAY + ms).ok()
+    thread_local!(static LAST: LastMinute = const { LastMinute::new() });
+    let parse = |minute: &[u8]| {
+        let time = strtime::parse("%d/%b/%Y:%H:%M:%S %z", minute).ok()?;
+        unix_ms(time.to_datetime().ok()?, time.offset()?)
+    };
+    LAST.with(|last| last.read(*text.as_array()?, "21/Nov/2025:05:59:25".len(), parse))
 }
 
-/// Formats Unix milliseconds as `2026-11-21T21:49:14Z`.
+/// Formats Unix milliseconds as `2026-11-21T21:49:14Z`. A time after the year 9999 is shown as that year's last second.
 #[must_use]
 pub fn show(unix_ms: u64) -> String {
-    let sec = unix_ms / 1_000;
-    let (year, month, day) = civil(sec / 86_400);
-    let (hour, minute, second) = (sec / 3_600 % 24, sec / 60 % 60, sec % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    let time = EPOCH.saturating_add(SignedDuration::from_secs((unix_ms / 1_000).cast_signed()));
+    format!("{time:.0}Z")
 }
 
-/// Parses `05:59:25` at `at`, in milliseconds of the day.
-fn clock(text: &[u8], at: usize) -> Option<i64> {
-    if text.get(at + 2) != Some(&b':') || text.get(at + 5) != Some(&b':') {
-        return None;
-    }
-    let (hour, minute, second) = (number(text, at, 2)?, number(text, at + 3, 2)?, number(text, at + 6, 2)?);
-    // 60 is a leap second.
-    (hour < 24 && minute < 60 && second <= 60).then(|| ((hour * 60 + minute) * 60 + second) * 1_000)
-}
-
-/// `+0130`, or `+01:30` with a colon, in milliseconds.
-fn offset_ms(text: &[u8], at: usize, has_colon: bool) -> Option<i64> {
-    let sign = match text.get(at)? {
-        b'+' => 1,
-        b'-' => -1,
-        _ => return None,
-    };
-    let (hours, minutes) = (number(text, at + 1, 2)?, number(text, at + 3 + usize::from(has_colon), 2)?);
-    (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes) * 60_000)
-}
-
-/// Parses `len` digits at `at`.
-fn number(text: &[u8], at: usize, len: usize) -> Option<i64> {
-    text.get(at..at + len)?
-        .iter()
-        .try_fold(0, |number, byte| byte.is_ascii_digit().then(|| number * 10 + i64::from(byte - b'0')))
-}
-
-/// Converts a date from 1970 on to days since 1970-01-01.
-fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
-    (date >= EPOCH).then(|| date.duration_since(EPOCH).as_hours() / 24)
-}
-
-/// Converts days since 1970-01-01 to year, month (1 to 12) and day.
-#[must_use]
-pub(crate) fn civil(days: u64) -> (u64, u64, u64) {
-    // jiff ends with the year 9999, but the calendar repeats every 400 years.
-    const DAYS_PER_400_YEARS: u64 = 146_097;
-    let (cycles, days) = (days / DAYS_PER_400_YEARS, days % DAYS_PER_400_YEARS);
-    let date = EPOCH.saturating_add(SignedDuration::from_hours(days.cast_signed() * 24));
-    let year = cycles * 400 + u64::from(date.year().unsigned_abs());
-    (year, date.month().unsigned_abs().into(), date.day().unsigned_abs().into())
+fn unix_ms(local: DateTime, offset: Offset) -> Option<u64> {
+    let since_epoch = local.duration_since(EPOCH) - SignedDuration::from_secs(offset.seconds().into());
+    since_epoch.as_millis().try_into().ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{civil, common_log, rfc3339, show};
+    use super::{common_log, rfc3339, show};
 
     #[test]
     fn known_times() {
         assert_eq!(rfc3339(b"2025-11-21T05:59:25.250Z x"), Some((1_763_704_765_250, 24)));
         assert_eq!(rfc3339(b"2025-11-21T06:59:25.123456789+01:00"), Some((1_763_704_765_123, 35)));
         assert_eq!(rfc3339(b"2025-11-21T06:59:25+0100 lb"), Some((1_763_704_765_000, 24)));
+        assert_eq!(rfc3339(b"2025-11-21T06:59:25.7-0100"), Some((1_763_711_965_700, 26)), "another zone");
         assert_eq!(rfc3339(b"1970-01-01T00:00:00Z"), Some((0, 20)));
         assert_eq!(common_log(b"21/Nov/2025:05:59:25 +0000"), Some(1_763_704_765_000));
         assert_eq!(common_log(b"21/Nov/2025:04:29:25 -0130"), Some(1_763_704_765_000));
@@ -133,8 +118,9 @@ mod tests {
             "2025-02-29T05:59:25Z",
             "2025-04-31T05:59:25Z",
             "2025-11-21T25:59:25Z",
+            "2025-11-21T05:59:61Z",
             "2025-11-21T05:59:25",
-            "2025-11-21T05:59:25+24:00",
+            "2025-11-21T05:59:25+26:00",
         ] {
             assert_eq!(rfc3339(text.as_bytes()), None, "{text}");
         }
@@ -154,13 +140,9 @@ mod tests {
     }
 
     #[test]
-    fn dates() {
-        assert_eq!(civil(0), (1970, 1, 1));
-        assert_eq!(civil(11_016), (2000, 2, 29));
-        assert_eq!(civil(11_017), (2000, 3, 1));
-        assert_eq!(civil(19_782), (2024, 2, 29));
-        assert_eq!(civil(47_540), (2100, 2, 28));
-        assert_eq!(civil(47_541), (2100, 3, 1));
-        assert_eq!(civil(2_932_897), (10_000, 1, 1));
+    fn the_last_day_of_the_calendar_is_a_time() {
+        const LAST: &str = "9999-12-31T23:59:59Z";
+        assert_eq!(rfc3339(LAST.as_bytes()), Some((253_402_300_799_000, 20)));
+        assert_eq!([show(253_402_300_799_000), show(u64::MAX)], [LAST, LAST]);
     }
 }

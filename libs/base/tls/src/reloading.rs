@@ -2,9 +2,10 @@
 //! certificate that peers would reject.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::UnixTime;
 
 use crate::pem::{FileError, PemFile};
@@ -61,7 +62,7 @@ impl<T: Reloadable> Reloading<T> {
     }
 
     fn refreshed(&self) -> MutexGuard<'_, State<T>> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.read_at.elapsed() >= RELOAD_EVERY {
             self.refresh(&mut state, UnixTime::now());
         }
@@ -172,7 +173,7 @@ mod tests {
     /// Whether the value is replaced in the middle of `year`, and the error then.
     fn reload<T: Reloadable>(reloading: &Reloading<T>, year: i32) -> (bool, String) {
         let seconds = date_time_ymd(year, 7, 1).unix_timestamp().unsigned_abs();
-        let mut state = reloading.state.lock().unwrap();
+        let mut state = reloading.state.lock();
         let before = Arc::clone(&state.value);
         reloading.refresh(&mut state, UnixTime::since_unix_epoch(Duration::from_secs(seconds)));
         let error = state.error.as_ref().map(FileError::to_string);

@@ -1,8 +1,9 @@
 //! Helpers for tests that check spans and log lines.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tracing::Dispatch;
 use tracing::subscriber::{DefaultGuard, NoSubscriber};
 
@@ -16,7 +17,7 @@ impl Kept {
     /// The spans so far.
     pub fn lock(&self) -> MutexGuard<'_, Vec<SpanData>> {
         // No panic can leave the list half changed.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -34,14 +35,14 @@ impl Log {
     /// The text so far.
     #[must_use]
     pub fn text(&self) -> String {
-        let written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let written = self.0.lock();
         String::from_utf8_lossy(&written).into_owned()
     }
 }
 
 impl io::Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.0.lock();
         written.extend_from_slice(line);
         Ok(line.len())
     }

@@ -85,7 +85,7 @@ fn name_of(version: &Version) -> String {
 
 /// The checksum of `text` in hexadecimal digits.
 pub(crate) fn sha256(text: &str) -> String {
-    text::hex(digest(&SHA256, text.as_bytes()).as_ref())
+    base16ct::lower::encode_string(digest(&SHA256, text.as_bytes()).as_ref())
 }
 
 /// The field `chunks` of a head. The chunks are JSON strings, which are joined in order.

@@ -15,7 +15,9 @@ const RUNS: usize = 5;
 
 #[expect(clippy::print_stdout, reason = "a bench tells its result")]
 fn main() {
-    for (name, window_sec) in [("text", None), ("json", None), ("json", Some(3_600)), ("combined", None)] {
+    for (name, window_sec) in
+        [("text", None), ("docker", None), ("json", None), ("json", Some(3_600)), ("combined", None)]
+    {
         let log = log(name);
         let best = (0..RUNS)
             .map(|_| {
@@ -40,6 +42,13 @@ fn log(format: &str) -> Vec<u8> {
         let (id, sec) = (n.wrapping_mul(2_654_435_761), n / 300);
         log.push_str(&match format {
             "text" => format!("lb-1  | [access] GET /deliveries/{id:08x} {status} {ms:.1}ms\n"),
+            "docker" => format!(
+                "lb-1  | 2025-11-21T{:02}:{:02}:{:02}.{:09}Z [access] GET /deliveries/{id:08x} {status} {ms:.1}ms\n",
+                5 + sec / 3_600,
+                sec / 60 % 60,
+                sec % 60,
+                n % 300 * 3_333_333
+            ),
             "json" => format!(
                 "lb-1  | {{\"bytes\":417,\"client\":\"192.0.2.1\",\"method\":\"GET\",\"ms\":{ms:.1},\"path\":\"/deliveries/{id:08x}\",\"request_id\":\"{id:032x}\",\
                  \"status\":{status},\"stream\":false,\"time\":{}.25,\"upstream\":\"172.18.0.7:8000\",\"upstream_ms\":{ms:.1}}}\n",

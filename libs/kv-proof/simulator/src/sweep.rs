@@ -1,8 +1,9 @@
 //! Runs many worlds on several cores.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::kind::Kind;
 use crate::mutants::Wrong;
@@ -77,7 +78,7 @@ impl Sweep {
             }
             self.work(&shared, started);
         });
-        let mut swept = shared.swept.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut swept = shared.swept.into_inner();
         swept.failures.sort_by_key(|(spec, _)| spec.seed);
         swept.took = started.elapsed();
         swept
@@ -93,7 +94,7 @@ impl Sweep {
                 Ok(more) => more,
                 Err(failed) => {
                     let (failure, more) = *failed;
-                    let mut swept = shared.lock();
+                    let mut swept = shared.swept.lock();
                     swept.failures.push((spec, failure));
                     if swept.failures.len() >= self.failures {
                         shared.stop.store(true, Ordering::Relaxed);
@@ -107,7 +108,7 @@ impl Sweep {
                 break;
             }
         }
-        shared.lock().counts.add(counts);
+        shared.swept.lock().counts.add(counts);
     }
 
     fn spec(&self, number: u64) -> Option<Spec> {
@@ -130,11 +131,4 @@ struct Shared {
     operations: AtomicU64,
     stop: AtomicBool,
     swept: Mutex<Swept>,
-}
-
-impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Swept> {
-        // Only complete results are added, so the data is valid even after a panic.
-        self.swept.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }

@@ -1,9 +1,9 @@
 //! One member: its connection and its status.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::endpoint::Endpoint;
@@ -108,12 +108,12 @@ impl Member {
     pub(crate) async fn status(&self, own_key: &Bytes, within: Duration) -> Result<StatusResponse, Error> {
         let status = self.call(&StatusRequest {}, within).await;
         if !is_denied(&status) {
-            self.substitute().is_needed &= status.is_err();
+            self.substitute.lock().is_needed &= status.is_err();
             return status;
         }
         let read = RangeRequest { key: own_key.clone(), ..RangeRequest::default() };
         let header = self.call(&read, within).await?.header.unwrap_or_default();
-        let substitute = &mut *self.substitute();
+        let substitute = &mut *self.substitute.lock();
         substitute.is_needed = true;
         let Substitute { metrics, alarms, .. } = substitute;
         Ok(StatusResponse {
@@ -129,13 +129,13 @@ impl Member {
 
     /// Whether it denied the last request for its status.
     pub(crate) fn hides_status(&self) -> bool {
-        self.substitute().is_needed
+        self.substitute.lock().is_needed
     }
 
     /// Reads its metrics. Only they have its clock, and its quota before etcd 3.6.
     pub(crate) async fn measure(&self) -> Option<Metrics> {
         let metrics = pages::metrics(&self.url(), &self.session.endpoint.security).await?;
-        self.substitute().metrics = metrics.clone();
+        self.substitute.lock().metrics = metrics.clone();
         Some(metrics)
     }
 
@@ -149,12 +149,8 @@ impl Member {
             listed.map(|alarms| alarms.map(|alarm| alarm.name().to_owned()).collect())
         };
         if let Some(alarms) = alarms {
-            self.substitute().alarms = alarms;
+            self.substitute.lock().alarms = alarms;
         }
-    }
-
-    fn substitute(&self) -> MutexGuard<'_, Substitute> {
-        self.substitute.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! etcd checks passwords with a slow hash, so many log-ins at once leave it no time for anything else.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::{BoxFuture, FutureExt as _, Shared};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::connection::CONNECT_TIMEOUT;
@@ -59,7 +59,7 @@ impl Session {
     /// The shared connection. Cancel-safe.
     pub(crate) fn connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
         Box::pin(async move {
-            let opening = match &mut self.inner().state {
+            let opening = match &mut self.inner.lock().state {
                 State::Open { connection, .. } => return Ok(connection.clone()),
                 State::Paused { error, until } if Instant::now() < *until => return Err(error.clone()),
                 State::Opening(opening) => opening.clone(),
@@ -71,7 +71,7 @@ impl Session {
             };
             let opened = timeout(CONNECT_TIMEOUT, opening.clone()).await;
             let opened = opened.map_err(|_| self.endpoint.no_connection())?;
-            let mut inner = self.inner();
+            let mut inner = self.inner.lock();
             if matches!(&inner.state, State::Opening(current) if current.ptr_eq(&opening)) {
                 match &opened {
                     Ok(connection) => {
@@ -100,7 +100,7 @@ impl Session {
 
     /// Drops the shared connection after a call on `failed` has ended with `error`, unless it was replaced already.
     pub(crate) fn discard(&self, failed: &Connection, error: &Error) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         let age = match &inner.state {
             State::Open { connection, since } if connection.is_same(failed) => since.elapsed(),
             _ => return,
@@ -111,9 +111,5 @@ impl Session {
             inner.backoff.reset();
             inner.state = State::Closed;
         }
-    }
-
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

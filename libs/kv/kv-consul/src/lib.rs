@@ -30,8 +30,3 @@ pub use self::api::serve;
 pub use self::model::SESSION_PREFIX;
 pub use self::model::record::{is_delete_marker, with_ended_holder};
 pub use self::store::{Observer, Page, Store, StoreError, Swap, Version, Versioned};
-
-/// Locks data that is consistent after every change, so that poisoning does not matter.
-fn locked<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -15,7 +15,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::error::Result;
 use crate::keys::{Keys, PARALLEL_KEYS};
-use crate::locked;
 use crate::model::KEY_PREFIX;
 use crate::model::record::Key;
 use crate::model::session::SessionId;
@@ -38,7 +37,7 @@ impl Reaper {
     }
 
     pub(crate) fn check_now(&self, session: SessionId) {
-        locked(&self.keys.held).check_within(session, Duration::ZERO);
+        self.keys.held.lock().check_within(session, Duration::ZERO);
         self.wake.notify_one();
     }
 
@@ -46,7 +45,7 @@ impl Reaper {
     pub(crate) async fn poll_sessions(&self) {
         loop {
             let _ = timeout(TICK, self.wake.notified()).await;
-            let due = locked(&self.keys.held).take_due();
+            let due = self.keys.held.lock().take_due();
             stream::iter(due).for_each_concurrent(PARALLEL_KEYS, |session| self.check(session)).await;
         }
     }
@@ -58,7 +57,7 @@ impl Reaper {
             Err(_) => Some(PAUSE),
         };
         if let Some(delay) = next {
-            locked(&self.keys.held).check_within(id, delay);
+            self.keys.held.lock().check_within(id, delay);
         }
     }
 

@@ -8,7 +8,7 @@ use kv_api::{AcquireQuery, RawValue, ReleaseQuery, RenewQuery, WaitingAcquireQue
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use service::http::route::{Input, Route};
-use service::http::{ApiError, Packed, Query, Warnings, body_text, packed};
+use service::http::{ApiError, BodyFormat, Query, Warnings, body_text};
 
 use crate::limits::Call;
 use crate::wrappers::Search;
@@ -110,17 +110,17 @@ impl<T: JsonSchema> Input for QueryOrBody<T> {
 
 /// The fields of a JSON object or a form, with their values as in a query. A field that is null counts as missing.
 async fn fields(request: Request, warnings: &Warnings) -> Result<Vec<(String, String)>, ApiError> {
-    let packed = packed(request.headers());
+    let format = BodyFormat::of(request.headers());
     let bytes = Bytes::from_request(request, &()).await;
     let bytes = bytes.map_err(|rejection| ApiError::new(rejection.status(), rejection.body_text()))?;
-    parse_fields(packed, &bytes, warnings)
+    parse_fields(format, &bytes, warnings)
 }
 
-fn parse_fields(packed: Packed, bytes: &[u8], warnings: &Warnings) -> Result<Vec<(String, String)>, ApiError> {
+fn parse_fields(format: BodyFormat, bytes: &[u8], warnings: &Warnings) -> Result<Vec<(String, String)>, ApiError> {
     if matches!(bytes.trim_ascii(), b"" | b"null") {
         return Ok(Vec::new());
     }
-    let text = body_text(packed, bytes, 0)?;
+    let text = body_text(format, bytes, 0)?;
     let text = text.trim_ascii();
     if text.starts_with(b"{") {
         let object: BTreeMap<String, Option<&RawValue>> =

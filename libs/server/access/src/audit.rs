@@ -7,13 +7,13 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use kv_client::{BatchOp, OpResult};
 use lru::LruCache;
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -179,10 +179,6 @@ impl AuditLog {
         Self { service, store, keep_for, queue: Mutex::new(queue) }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn entry(&self, event: Event, call: &Call, who: &Identity, status: StatusCode) -> Entry {
         let shown = |text: &str| hide_passwords(text).chars().take(TEXT_MAX_CHARS).collect();
         let query = call.prefix.as_ref().map(|prefix| format!("?prefix={prefix}"));
@@ -207,7 +203,7 @@ impl AuditLog {
 
     /// Queues an entry without blocking. If the queue is full, the entry is dropped and counted.
     pub(crate) fn add(&self, entry: Entry) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.entries.len() < WAITING_MAX {
             queue.entries.push(entry);
         } else {
@@ -223,7 +219,7 @@ impl AuditLog {
     }
 
     pub(crate) fn add_refusal(&self, call: &Call, who: &Identity, status: StatusCode) {
-        let (now, network, mut queue) = (self.store.now(), call.from.map(client_network), self.queue());
+        let (now, network, mut queue) = (self.store.now(), call.from.map(client_network), self.queue.lock());
         let is_recent = |at: &u64| now.abs_diff(*at) < REFUSAL_GAP.as_secs();
         let known = &queue.refused_at;
         let is_full = known.len() == ADDRESSES_MAX.get() && known.peek_lru().is_some_and(|(_, at)| is_recent(at));
@@ -263,7 +259,7 @@ impl AuditLog {
 
     async fn take(&self) -> Vec<Entry> {
         let (mut entries, refusals, dropped) = {
-            let queue = &mut *self.queue();
+            let queue = &mut *self.queue.lock();
             (
                 std::mem::take(&mut queue.entries),
                 std::mem::take(&mut queue.refusals),

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::WWW_AUTHENTICATE;
 use http::{HeaderValue, StatusCode};
 use http_client::Credentials;
 use kv_client::Kv;
+use parking_lot::Mutex;
 use service::Tasks;
 use service::auth::{COORDINATOR, DEFAULT_TENANT, Principal, SecurityArgs};
 use service::clock::WallClock;
@@ -78,7 +79,7 @@ impl Authenticator {
         let coordinator = token::id_of(&key).and_then(|id| secret.identify(id, &key)).map(Principal::from);
         Self {
             coordinator: (key, coordinator),
-            proxy_proof: text::hex(&secret.derive("proxy")[..16]),
+            proxy_proof: base16ct::lower::encode_string(&secret.derive("proxy")[..16]),
             secret,
             stored,
             issuer,

@@ -8,10 +8,11 @@
 //! revocation does not wait for the others. So they are while scans fail, which takes only one key without a quorum.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kv_client::{KvError, RawValue, Version, Versioned};
+use parking_lot::{Mutex, RwLock};
 use serde::de::IgnoredAny;
 use service::auth::Principal;
 use service::http::ApiError;
@@ -83,17 +84,13 @@ impl Mirror {
         }
     }
 
-    fn copy(&self) -> RwLockReadGuard<'_, Snapshot> {
-        self.copy.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn is_fresh(&self, now: u64) -> bool {
-        now.abs_diff(self.copy().confirmed_at) < STALE_AFTER.as_secs()
+        now.abs_diff(self.copy.read().confirmed_at) < STALE_AFTER.as_secs()
     }
 
     /// The entry that accepts the token with this id and hash.
     pub(crate) fn find(&self, id: &str, sha256: &str, now: u64) -> Option<Arc<Entry>> {
-        let copy = self.copy();
+        let copy = self.copy.read();
         let accepting = |id, sha256| copy.entries.get(&key_of(id)).filter(|entry| entry.record.accepts(sha256, now));
         let entry = accepting(id, sha256)?;
         if let Some(key_sha256) = &entry.record.key_sha256 {
@@ -104,7 +101,7 @@ impl Mirror {
 
     /// Whether the KV serves single keys, but no scans.
     pub(crate) fn cannot_scan(&self) -> bool {
-        self.copy().cannot_scan
+        self.copy.read().cannot_scan
     }
 
     /// Like [`Self::find`], but from the KV itself.
@@ -132,7 +129,7 @@ impl Mirror {
 
     /// Whether the KV shows that a token which [`Self::find`] has accepted is revoked, or else the key of its session.
     pub(crate) async fn is_revoked(&self, id: &str, sha256: &str, entry: &Entry) -> bool {
-        let confirmed_at = || entry.confirmed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let confirmed_at = || entry.confirmed_at.lock();
         if confirmed_at().is_some_and(|at| at.elapsed() <= LAG_MAX) {
             return false;
         }
@@ -154,12 +151,12 @@ impl Mirror {
 
     /// Whether the API key with this id is stored, but not sealed with this server's secret.
     pub(crate) fn is_foreign(&self, id: &str) -> bool {
-        self.copy().foreign.contains(&key_of(id))
+        self.copy.read().foreign.contains(&key_of(id))
     }
 
     /// The entries whose key in the KV begins with `prefix`, oldest first.
     pub(crate) fn list(&self, prefix: &str) -> Vec<(String, Arc<Entry>)> {
-        let copy = self.copy();
+        let copy = self.copy.read();
         let found = copy.entries.iter().filter(|(key, _)| key.starts_with(prefix));
         let mut found: Vec<_> = found.map(|(key, entry)| (key.clone(), Arc::clone(entry))).collect();
         found.sort_by_cached_key(|(_, entry)| (entry.record.created_at, entry.version.0.clone()));
@@ -188,12 +185,12 @@ impl Mirror {
 
     async fn read(&self, scanned: &mut LastScan) -> Result<(), KvError> {
         let now = self.store.now();
-        let set_cannot_scan = |to| self.copy.write().unwrap_or_else(PoisonError::into_inner).cannot_scan = to;
+        let set_cannot_scan = |to| self.copy.write().cannot_scan = to;
         let revision = self.store.kv.get::<IgnoredAny>(REVISION).await;
         let revision = revision.inspect_err(|_| set_cannot_scan(false))?.map(|item| item.version);
         let is_current = matches!(scanned, Some((at, known)) if *known == revision && at.elapsed() < SCAN_EVERY);
         let found = if is_current { None } else { Some(self.scan().await.inspect_err(|_| set_cannot_scan(true))?) };
-        let mut copy = self.copy.write().unwrap_or_else(PoisonError::into_inner);
+        let mut copy = self.copy.write();
         if let Some(found) = found {
             let count = found.foreign.len();
             if count > 0 && count != copy.foreign.len() {
@@ -230,7 +227,7 @@ impl Mirror {
 
     /// Most records have not changed, and need not be opened again.
     fn entry(&self, item: Versioned<Box<RawValue>>) -> Option<Arc<Entry>> {
-        if let Some(known) = self.copy().entries.get(&item.key).filter(|known| known.version == item.version) {
+        if let Some(known) = self.copy.read().entries.get(&item.key).filter(|known| known.version == item.version) {
             return Some(Arc::clone(known));
         }
         let record: Record = self.store.open(&item)?;

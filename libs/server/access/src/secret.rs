@@ -6,7 +6,6 @@
 use http::HeaderValue;
 use ring::{hkdf, hmac};
 use service::auth::{Identity, Role};
-use text::hex;
 
 use crate::token::{self, DERIVED};
 
@@ -22,7 +21,7 @@ pub const WORKFLOW_STEP: &str = "workflow-step";
 /// A secret for a new installation: 32 random bytes as hexadecimal digits.
 #[must_use]
 pub fn new_secret() -> String {
-    hex(&rand::random::<[u8; 32]>())
+    base16ct::lower::encode_string(&rand::random::<[u8; 32]>())
 }
 
 /// The installation's secret. `Debug` does not show it.

@@ -42,7 +42,7 @@ impl Store {
     /// Signs the canonical JSON (sorted fields, no spaces), so a tool that copies the KV may reformat the records.
     fn hmac(&self, key: &str, record: &Value) -> String {
         let text = serde_json::to_vec(&(key, record)).expect("JSON values can be written");
-        text::hex(hmac::sign(&self.key, &text).as_ref())
+        base16ct::lower::encode_string(hmac::sign(&self.key, &text).as_ref())
     }
 
     fn seal(&self, key: &str, record: &impl Serialize) -> Value {

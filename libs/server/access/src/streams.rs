@@ -1,6 +1,6 @@
 //! Ends event streams and WebSockets when their credential becomes invalid, and limits their number per key.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -48,7 +48,7 @@ pub(crate) fn supervise(
 
 /// The streams of a key share one `Arc`, which counts them.
 fn take_place(authenticator: &Authenticator, principal: &Principal) -> Option<Arc<()>> {
-    let mut streams = authenticator.streams.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut streams = authenticator.streams.lock();
     streams.retain(|_, places| Arc::strong_count(places) > 1);
     let places = streams.entry((principal.tenant.clone(), principal.id.clone())).or_default();
     (principal.may(Right::View) || Arc::strong_count(places) <= STREAMS_PER_KEY).then(|| Arc::clone(places))

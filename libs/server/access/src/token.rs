@@ -6,7 +6,6 @@
 use ring::digest::{SHA256, digest};
 use service::secrets::KEY_PREFIX;
 use subtle::ConstantTimeEq as _;
-use text::hex;
 
 const SECRET_BYTES: usize = 32;
 const CHECKSUM_DIGITS: usize = 8;
@@ -24,7 +23,7 @@ pub(crate) fn generate(id: &str) -> String {
 }
 
 pub(crate) fn compose(id: &str, secret: &[u8; SECRET_BYTES]) -> String {
-    let text = [KEY_PREFIX, id, "_", &hex(secret)].concat();
+    let text = [KEY_PREFIX, id, "_", &base16ct::lower::encode_string(secret)].concat();
     let checksum = checksum(&text);
     text + &checksum
 }
@@ -37,17 +36,17 @@ pub(crate) fn id_of(token: &str) -> Option<&str> {
 }
 
 fn checksum(text: &str) -> String {
-    hex(&crc32fast::hash(text.as_bytes()).to_be_bytes())
+    base16ct::lower::encode_string(&crc32fast::hash(text.as_bytes()).to_be_bytes())
 }
 
 /// 64 random bits.
 pub(crate) fn new_id() -> String {
-    hex(&rand::random::<[u8; 8]>())
+    base16ct::lower::encode_string(&rand::random::<[u8; 8]>())
 }
 
 /// The stored hash of a token. A slow hash would add nothing, because 256 random bits cannot be guessed.
 pub(crate) fn sha256(token: &str) -> String {
-    hex(digest(&SHA256, token.as_bytes()).as_ref())
+    base16ct::lower::encode_string(digest(&SHA256, token.as_bytes()).as_ref())
 }
 
 /// Compares in a time that does not reveal where the texts differ.

@@ -44,3 +44,29 @@ impl Store {
         Ok(self.db.read(work).await?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::http::header::RETRY_AFTER;
+    use axum::response::IntoResponse;
+    use db::DbError;
+    use service::http::ApiError;
+
+    #[test]
+    fn database_errors_say_whether_to_retry_and_hide_the_database() {
+        let text = || "relation secret_table".to_owned();
+        for (cause, status, outcome) in [
+            (DbError::Unexpected(text()), 500, None),
+            (DbError::Conflict(text()), 500, None),
+            (DbError::Unavailable(text()), 503, None),
+            (DbError::OutcomeUnknown(text()), 503, Some("unknown")),
+        ] {
+            let error = ApiError::from(error::Error::from(cause));
+            let body = error.body();
+            assert!(!body.to_string().contains("secret_table"), "{body}");
+            let response = error.into_response();
+            assert_eq!((response.status().as_u16(), body["outcome"].as_str()), (status, outcome));
+            assert_eq!(response.headers().contains_key(RETRY_AFTER), status == 503);
+        }
+    }
+}

@@ -10,9 +10,9 @@ pub(crate) mod index;
 mod poll;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use service::Shutdown;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout_at};
@@ -71,9 +71,4 @@ impl Expiries {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // After a panic, keys are at worst handed out twice or a moment later.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,7 +8,6 @@ use register::{Epoch, Key};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::distribution::{ExpiredQuery, PollResult};
-use super::lock;
 use crate::storage::Store;
 use crate::storage::error::StoreError;
 
@@ -43,14 +42,14 @@ impl Store {
             return Ok(Vec::new());
         };
         loop {
-            let next_poll = *lock(&expiries.next_poll);
+            let next_poll = *expiries.next_poll.lock();
             sleep_until(next_poll).await;
             self.compare_ring(sender)?;
             let query = ExpiredQuery { now_ms: now_ms(), ..query.clone() };
             let limit = query.limit;
             let PollResult { keys, again_in } = self.poll(query).await?;
             if keys.len() < limit {
-                *lock(&expiries.next_poll) = Instant::now() + POLL_INTERVAL;
+                *expiries.next_poll.lock() = Instant::now() + POLL_INTERVAL;
             }
             if !keys.is_empty() {
                 return Ok(keys);
@@ -69,7 +68,7 @@ impl Store {
         let expiries = Arc::clone(&self.expiries);
         let poll = self.readers.run_on_snapshot(&self.view, move |snapshot| {
             let now = Instant::now().into_std();
-            Ok(lock(&expiries.distribution).poll(snapshot, &query, now)?)
+            Ok(expiries.distribution.lock().poll(snapshot, &query, now)?)
         });
         poll.await
     }

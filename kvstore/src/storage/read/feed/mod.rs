@@ -8,10 +8,11 @@
 mod block;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kv_api::FeedRun;
+use parking_lot::Mutex;
 use register::Key;
 use register::message::AcceptedChange;
 use service::memory::scaled;
@@ -189,7 +190,7 @@ impl Feed {
     fn append_at(&self, accepted: Vec<(Key, Arc<Stored>)>, commit: u64, now: Instant) {
         // A commit of promises alone has nothing for those who wait.
         let has_changes = !accepted.is_empty();
-        let mut buffer = self.lock();
+        let mut buffer = self.buffer.lock();
         buffer.changes += accepted.len();
         let bytes: usize = accepted.iter().map(weight).sum();
         buffer.bytes += bytes;
@@ -204,7 +205,7 @@ impl Feed {
 
     /// Starts again after `commit` of this incarnation.
     pub(crate) fn reset(&self, incarnation: u64, commit: u64) {
-        let mut buffer = self.lock();
+        let mut buffer = self.buffer.lock();
         buffer.blocks.clear();
         buffer.entries.clear();
         buffer.run = new_run(commit);
@@ -217,7 +218,7 @@ impl Feed {
 
     /// At most `limit` changes that were accepted after `after_commit` of this incarnation.
     pub(crate) fn page_after(&self, incarnation: u64, after_commit: u64, limit: usize) -> FeedPage {
-        let buffer = self.lock();
+        let buffer = self.buffer.lock();
         let lost =
             incarnation != buffer.incarnation || after_commit < buffer.complete_after || after_commit > buffer.commit;
         let mut page = FeedPage { incarnation: buffer.incarnation, commit: buffer.commit, lost, changes: Vec::new() };
@@ -242,7 +243,7 @@ impl Feed {
     }
 
     pub(crate) fn run(&self) -> FeedRun {
-        self.lock().run
+        self.buffer.lock().run
     }
 
     /// A permit to wait for changes, if one is free.
@@ -269,11 +270,6 @@ impl Feed {
     /// Ends all waits: the node is stopping.
     pub(crate) fn end_waits(&self) {
         self.appended.send_replace(true);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Buffer> {
-        // Only running out of memory can panic while the lock is held, and a writer that panicked resets the feed.
-        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -336,7 +332,7 @@ mod tests {
                 commit += accepted + promised;
                 now += UNCOMPRESSED_FOR * periods;
                 feed.append_at(entries, commit, now);
-                let buffer = feed.lock();
+                let buffer = feed.buffer.lock();
                 let in_blocks: usize = buffer.blocks.iter().map(|block| block.bytes).sum();
                 let bytes = in_blocks + buffer.entries.iter().map(weight).sum::<usize>();
                 prop_assert_eq!((buffer.bytes, buffer.changes), (bytes, buffer.changes_after(0).count()));
@@ -394,11 +390,11 @@ mod tests {
             now += UNCOMPRESSED_FOR;
             feed.append_at(vec![entry(commit, BUSY_PERIOD_BYTES)], commit, now);
         }
-        assert!(feed.lock().blocks.is_empty());
+        assert!(feed.buffer.lock().blocks.is_empty());
         for commit in 5..=8 {
             feed.append_at(vec![entry(commit, 1)], commit, now + UNCOMPRESSED_FOR);
         }
-        assert_eq!(feed.lock().blocks.len(), 4);
+        assert_eq!(feed.buffer.lock().blocks.len(), 4);
     }
 
     #[test]

@@ -14,10 +14,11 @@ mod tests;
 
 use std::collections::HashSet;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use register::damage::DamagedKey;
 use register::message::Request;
 use register::repair::merkle::leaf_of;
@@ -134,7 +135,7 @@ impl View {
 
     /// Looks up keys, together with the node's floor and standing, if the node is under the sender's document at that moment.
     pub(crate) fn look_up(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Lookups, RingError> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.compare_ring(sender)?;
         let Progress { floor, standing, .. } = inner.progress();
         // A node that does not vote can respond only for some keys. Deciding which takes the full record, so a digest is not enough.
@@ -154,7 +155,7 @@ impl View {
 
     /// Validates a coordinator's cached page of a scan, and returns the node's counters at that moment.
     pub(crate) fn validate(&self, range: &ScanRange, condition: Option<&Condition>) -> (Validation, Progress) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         // A page from a damaged database may lack keys.
         let condition = condition.filter(|_| !self.has_damaged_database());
         (inner.changes.validate(range, condition), inner.progress())
@@ -162,17 +163,17 @@ impl View {
 
     /// Checks that a sender is under the node's document.
     pub(crate) fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
-        self.lock().compare_ring(sender)
+        self.inner.lock().compare_ring(sender)
     }
 
     /// The node's place in the ring.
     pub(crate) fn placement(&self) -> Arc<Placement> {
-        Arc::clone(&self.lock().placement)
+        Arc::clone(&self.inner.lock().placement)
     }
 
     /// Looks up a key. A stale one is missing.
     pub(crate) fn look_up_key(&self, key: &Key) -> Lookup {
-        self.lock().look_up_key(key, &self.fingerprints)
+        self.inner.lock().look_up_key(key, &self.fingerprints)
     }
 
     /// The record of a key. Waits for the disk if it has to be read.
@@ -189,23 +190,23 @@ impl View {
 
     /// The digest of a key's accepted state; 0 if there is none.
     pub(crate) fn digest(&self, key: &Key) -> u64 {
-        self.lock().digest(key, &self.fingerprints)
+        self.inner.lock().digest(key, &self.fingerprints)
     }
 
     /// The record of a key, if the cache has it.
     pub(crate) fn cached(&self, key: &Key) -> Option<Arc<Stored>> {
-        self.lock().cache.get(key)
+        self.inner.lock().cache.get(key)
     }
 
     /// The location of a key's record in the heap. The commit log may have a newer one.
     pub(crate) fn location(&self, key: &str) -> Option<RecordLocation> {
         let key = self.fingerprints.of(key);
-        self.lock().heap.get(key)
+        self.inner.lock().heap.get(key)
     }
 
     /// Records that the record at `location` cannot be read, unless the key has another one by now.
     pub(crate) fn report_damage(&self, key: &Key, location: &RecordLocation) -> Damaged {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let mut above = inner.unapplied.node.ballot_bound();
         if inner.is_current(key, location) {
             inner.heap.mark_damaged(location.fingerprint());
@@ -218,7 +219,7 @@ impl View {
 
     /// The next damaged keys outside the stale partitions, and whether they are the last.
     pub(crate) fn damaged(&self, after: Option<&Key>, limit: usize) -> (Vec<DamagedKey>, bool) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let keys = inner.heap.damaged.range::<Key, _>((from, Bound::Unbounded));
         let mut keys = keys
@@ -228,16 +229,16 @@ impl View {
     }
 
     pub(crate) fn damaged_count(&self) -> u64 {
-        self.lock().heap.damaged.len() as u64
+        self.inner.lock().heap.damaged.len() as u64
     }
 
     pub(crate) fn is_damaged(&self, key: &Key) -> bool {
-        self.lock().heap.damaged.contains_key(key)
+        self.inner.lock().heap.damaged.contains_key(key)
     }
 
     /// The leaves of the Merkle tree that have a damaged key.
     pub(crate) fn damaged_leaves(&self) -> HashSet<usize> {
-        self.lock().heap.damaged.keys().filter(|key| !key.is_ring()).map(leaf_of).collect()
+        self.inner.lock().heap.damaged.keys().filter(|key| !key.is_ring()).map(leaf_of).collect()
     }
 
     /// Schedules a rebuild of the database if this error shows that it is damaged.
@@ -255,7 +256,7 @@ impl View {
 
     /// Offers the cache a record that was read from `location`.
     pub(crate) fn fill(&self, key: &Key, location: &RecordLocation, stored: &Arc<Stored>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if !inner.cache.admits(key, location.fingerprint().hash(), stored) {
             return;
         }
@@ -266,12 +267,12 @@ impl View {
 
     /// The records that the heap does not have yet.
     pub(crate) fn unapplied(&self) -> Arc<Unapplied> {
-        Arc::clone(&self.lock().unapplied)
+        Arc::clone(&self.inner.lock().unapplied)
     }
 
     /// The records that the heap does not have yet, and the node's placement at that moment.
     pub(crate) fn unapplied_and_placement(&self) -> (Arc<Unapplied>, Arc<Placement>) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         (Arc::clone(&inner.unapplied), Arc::clone(&inner.placement))
     }
 
@@ -281,7 +282,7 @@ impl View {
         keys: &[Fingerprint],
         heap_version: u64,
     ) -> Option<(Vec<Option<IndexEntry>>, Arc<Segments>)> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let entries = || keys.iter().map(|key| inner.heap.index_entry(*key)).collect();
         (inner.unapplied.node.heap_version == heap_version).then(|| (entries(), inner.heap.segments()))
     }
@@ -296,7 +297,7 @@ impl View {
         note: impl FnOnce(&mut Unapplied),
         heap_changes: &HeapChanges,
     ) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         // This copies only while somebody reads a list.
         note(Arc::make_mut(&mut inner.unapplied));
         inner.heap.apply(heap_changes);
@@ -318,7 +319,7 @@ impl View {
 
     /// Publishes a commit that changed the node's status.
     pub(crate) fn publish_node(&self, node: NodeRow, heap_changes: &HeapChanges) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if (node.epoch, node.incarnation) != (inner.unapplied.node.epoch, inner.unapplied.node.incarnation) {
             inner.changes.record_all();
         }
@@ -338,7 +339,7 @@ impl View {
         heap_changes: &HeapChanges,
         dropped: &[Key],
     ) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         Arc::make_mut(&mut inner.unapplied).node = node;
         inner.placement = placement;
         inner.changes.record_all();
@@ -350,13 +351,13 @@ impl View {
 
     /// Removes swept records from the cache. No lookup finds them meanwhile, because their partitions are stale.
     pub(crate) fn evict<'a>(&self, swept: impl Iterator<Item = &'a Key>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         swept.for_each(|key| inner.forget(key));
     }
 
     /// Replaces the whole state with what the files hold, after they were reopened.
     pub(crate) fn reset(&self, unapplied: Unapplied, heap: Index, placement: Arc<Placement>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.cache.clear();
         inner.changes.record_all();
         self.has_damaged_database.store(false, Ordering::Relaxed);
@@ -370,37 +371,32 @@ impl View {
 
     /// The node's counters as of the last commit.
     pub(crate) fn progress(&self) -> Progress {
-        self.lock().progress()
+        self.inner.lock().progress()
     }
 
     /// The commit number that the node found at its last restart.
     pub(crate) fn start_commit(&self) -> u64 {
-        self.lock().unapplied.node.returned_commit
+        self.inner.lock().unapplied.node.returned_commit
     }
 
     /// Items and bytes in the cache.
     pub(crate) fn cache_size(&self) -> (usize, usize) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         (inner.cache.items(), inner.cache.bytes())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Only running out of memory can panic while the lock is held. `reset` then replaces everything.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl LiveRecords for View {
     fn live_bytes_in(&self, segment: u64) -> u64 {
-        self.lock().heap.live_bytes_in(segment)
+        self.inner.lock().heap.live_bytes_in(segment)
     }
 
     fn live_bytes(&self) -> u64 {
-        self.lock().heap.live_bytes()
+        self.inner.lock().heap.live_bytes()
     }
 
     fn index_entries(&self, keys: impl Iterator<Item = Fingerprint>) -> Vec<Option<IndexEntry>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         keys.map(|key| inner.heap.index_entry(key)).collect()
     }
 }

@@ -3,7 +3,7 @@
 use api_common::Finding;
 use api_common::checks::is_line;
 use clock::Timestamp;
-use schedule::{ListedTimes, time_zone};
+use schedule::time_zone;
 use workflow_api::document::{CRON_MAX, MissedTicks, Overlap};
 
 use super::fields::Fields;
@@ -65,8 +65,10 @@ fn times(fields: &Fields<'_>) -> Result<schedule::Schedule> {
         let issue = format!("{}; expected 1 to {CRON_MAX} characters in one line", quoted(pattern));
         return Err(fields.invalid("cron", issue));
     }
-    let times = schedule::Schedule::new(pattern, ListedTimes::Fixed).map_err(|error| fields.invalid("cron", error))?;
-    if fields.source() != Source::Stored && times.next(Timestamp::EPOCH).is_none() {
+    let is_stored = fields.source() == Source::Stored;
+    let times = if is_stored { schedule::Schedule::stored(pattern) } else { schedule::Schedule::new(pattern) };
+    let times = times.map_err(|error| fields.invalid("cron", error))?;
+    if !is_stored && times.next(Timestamp::EPOCH).is_none() {
         let issue = format!("{} never matches; expected a date that exists", quoted(pattern));
         return Err(fields.invalid("cron", issue));
     }

@@ -147,6 +147,16 @@ fn a_value_of_the_wrong_type_names_step_and_field() {
 }
 
 #[test]
+fn a_stored_schedule_may_have_text_before_the_l_of_a_weekday() {
+    let steps = json!([{ "id": "a", "service": "shop", "action": "ship" }]);
+    let document = json!({ "id": "w", "schedule": { "cron": "0 7 * * 5#2L" }, "steps": steps });
+    let document: expr::Json = document.to_string().parse().unwrap();
+    assert_eq!(Definition::new(&document).unwrap_err().field(), Some("schedule.cron"));
+    let schedule = Definition::stored(&document, Level::CURRENT).unwrap().schedule.unwrap();
+    assert_eq!(schedule.times.next(clock::Timestamp::EPOCH).unwrap().to_string(), "1970-01-30T07:00:00Z");
+}
+
+#[test]
 fn each_field_of_another_type_of_step_is_rejected_or_warned_of() {
     for &step_type in StepType::ALL {
         let valid = Definition::new(&around(of_type(step_type))).unwrap();

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::AsFd;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_compat::Compat;
@@ -16,6 +16,7 @@ use lapin::tcp::AsyncTcpStream;
 use lapin::types::FieldTable;
 use lapin::uri::{AMQPScheme, AMQPUri};
 use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, Event};
+use parking_lot::Mutex;
 use service::tls::Tls;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -23,7 +24,6 @@ use tracing::{error, info, warn};
 
 use super::{greeting, topology, tunnel};
 use crate::limits::{CLOSE_TIMEOUT, CONNECT_TIMEOUT, DECLARE_RETRY_AFTER, PUBLISH_CONCURRENCY, TCP_CONNECT_TIMEOUT};
-use crate::lock::lock;
 use crate::{Fanout, Letter, PublishError, QueueType, Topic};
 
 /// AMQP's delivery mode for messages that are written to disk.
@@ -88,7 +88,7 @@ enum SocketState {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        if let SocketState::Open(stream) = std::mem::replace(&mut *lock(&self.0), SocketState::Cut) {
+        if let SocketState::Open(stream) = std::mem::replace(&mut *self.0.lock(), SocketState::Cut) {
             // It may be closed already.
             let _ = stream.shutdown(Shutdown::Both);
         }
@@ -134,7 +134,7 @@ pub(super) async fn open(uri: &AMQPUri, queues: QueueType, tls: &Tls) -> Result<
             })??;
             if let AsyncTcpStream::Plain(plain) = &stream {
                 let handle = plain.get_ref().as_fd().try_clone_to_owned()?;
-                let mut state = lock(&state);
+                let mut state = state.lock();
                 if matches!(*state, SocketState::Cut) {
                     return Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted).into());
                 }
@@ -256,7 +256,7 @@ impl Link {
         let round_trip = async {
             let channel = self.publisher().await?;
             channel.basic_qos(0, BasicQosOptions::default()).await?;
-            lock(&self.publishers.idle).push(channel);
+            self.publishers.idle.lock().push(channel);
             Ok(())
         };
         round_trip.await.map_err(|unsent| self.failed(SUBJECT, unsent))
@@ -284,7 +284,7 @@ impl Link {
         let properties = properties.with_content_type("application/json".into()).with_delivery_mode(PERSISTENT);
         let confirmation =
             channel.basic_publish(exchange.into(), routing_key.into(), options, body, properties).await?.await?;
-        lock(&self.publishers.idle).push(channel);
+        self.publishers.idle.lock().push(channel);
         match confirmation {
             Confirmation::Ack(None) => Ok(()),
             Confirmation::Nack(None) => Err(Unsent::Refused("the broker refused it: the queue is full".to_owned())),
@@ -297,7 +297,7 @@ impl Link {
 
     /// Declares the topic, unless this connection has done so already or has just failed to.
     async fn declare(&self, topic: &Topic) -> Result<(), PublishError> {
-        match lock(&self.declared).get(topic) {
+        match self.declared.lock().get(topic) {
             Some(Declaration::Done) => return Ok(()),
             Some(Declaration::Failed { at, reason }) if at.elapsed() < DECLARE_RETRY_AFTER => {
                 return Err(PublishError::NotConfirmed { topic: topic.name.clone(), reason: reason.clone() });
@@ -308,13 +308,13 @@ impl Link {
         let channel = self.connection.create_channel().await.map_err(|error| self.failed(&topic.name, error.into()))?;
         match topology::declare(&channel, topic, self.queues).await {
             Ok(()) => {
-                lock(&self.declared).insert(topic.clone(), Declaration::Done);
+                self.declared.lock().insert(topic.clone(), Declaration::Done);
                 Ok(())
             }
             Err(reason) if self.is_up() => {
                 error!(%topic, %reason, "cannot declare");
                 let failed = Declaration::Failed { at: Instant::now(), reason: reason.clone() };
-                lock(&self.declared).insert(topic.clone(), failed);
+                self.declared.lock().insert(topic.clone(), failed);
                 Err(PublishError::NotConfirmed { topic: topic.name.clone(), reason })
             }
             Err(reason) => Err(PublishError::Unavailable(reason)),
@@ -322,13 +322,13 @@ impl Link {
     }
 
     fn forget(&self, topic: &Topic) {
-        lock(&self.declared).remove(topic);
+        self.declared.lock().remove(topic);
     }
 
     async fn publisher(&self) -> Result<Channel, lapin::Error> {
         loop {
             // The lock is released before the await below.
-            let idle = lock(&self.publishers.idle).pop();
+            let idle = self.publishers.idle.lock().pop();
             match idle {
                 Some(channel) if channel.status().connected() => return Ok(channel),
                 Some(_) => {}

@@ -6,11 +6,12 @@ use std::collections::{HashMap, VecDeque};
 use std::future::ready;
 use std::mem::take;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{FusedFuture, try_join_all};
 use futures_util::try_join;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_postgres::{Client, Error, SimpleQueryMessage, Statement};
 
@@ -101,7 +102,7 @@ impl Io {
             self.state = State::Broken;
             return Err(DbError::Unavailable(format!("no reply within {timeout:?}")));
         };
-        *self.replied_at.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.replied_at.lock() = Instant::now();
         replied.map_err(|error| {
             if is_disconnect(&error) {
                 self.state = State::Broken;

@@ -1,7 +1,8 @@
 //! Spaces out the logins to a server that rejects them. Each one costs it a process, and it may be overloaded already.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::error::DbError;
 
@@ -22,7 +23,7 @@ impl Logins {
     /// Logs in, or returns the last error during its pause.
     pub(super) fn attempt<T>(&self, log_in: impl FnOnce() -> Result<T, DbError>) -> Result<T, DbError> {
         let (tried_at, mut pause) = (Instant::now(), PAUSE_MIN);
-        if let Some(last) = &mut *self.failure() {
+        if let Some(last) = &mut *self.0.lock() {
             if last.tried_at.elapsed() < last.pause {
                 return Err(last.error.clone());
             }
@@ -30,16 +31,12 @@ impl Logins {
         }
         let result = log_in();
         let error = result.as_ref().err().filter(|error| error.is_transient()).cloned();
-        *self.failure() = error.map(|error| Failure { error, tried_at, pause });
+        *self.0.lock() = error.map(|error| Failure { error, tried_at, pause });
         result
     }
 
     /// The error of a login that is still being retried.
     pub(super) fn error(&self) -> Option<DbError> {
-        self.failure().as_ref().filter(|last| last.tried_at.elapsed() < 2 * PAUSE_MAX).map(|last| last.error.clone())
-    }
-
-    fn failure(&self) -> MutexGuard<'_, Option<Failure>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().as_ref().filter(|last| last.tried_at.elapsed() < 2 * PAUSE_MAX).map(|last| last.error.clone())
     }
 }

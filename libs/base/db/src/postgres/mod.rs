@@ -13,10 +13,11 @@ mod tls;
 mod url;
 mod values;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::sync::Semaphore;
 
@@ -116,7 +117,7 @@ impl Postgres {
 
     /// For how long the oldest running write has made no progress. Younger ones may be waiting for its locks.
     pub(super) fn write_silence(&self) -> Duration {
-        lock(&self.0.writes).first().map(|at| lock(at).elapsed()).unwrap_or_default()
+        self.0.writes.lock().first().map(|at| at.lock().elapsed()).unwrap_or_default()
     }
 
     /// Why writes get no connection.
@@ -187,7 +188,7 @@ impl Pool {
         if access == Access::Snapshot {
             return self.connector.connect(access)?.attempt(call, access);
         }
-        let idle = lock(&self.idle).pop();
+        let idle = self.idle.lock().pop();
         let mut connection = match idle.filter(Connection::is_usable) {
             Some(connection) => connection,
             None if access == Access::Read => self.read_logins.attempt(|| self.connector.connect(access))?,
@@ -195,22 +196,17 @@ impl Pool {
         };
         let progress = connection.replied_at();
         if access != Access::Read {
-            *lock(&progress) = Instant::now();
-            lock(&self.writes).push(Arc::clone(&progress));
+            *progress.lock() = Instant::now();
+            self.writes.lock().push(Arc::clone(&progress));
         }
         let attempt = connection.attempt(call, access);
-        lock(&self.writes).retain(|write| !Arc::ptr_eq(write, &progress));
+        self.writes.lock().retain(|write| !Arc::ptr_eq(write, &progress));
         if connection.is_usable() {
-            lock(&self.idle).push(connection);
+            self.idle.lock().push(connection);
         } else {
             // The others lead to the same server, which is gone or read-only.
-            lock(&self.idle).clear();
+            self.idle.lock().clear();
         }
         attempt
     }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No panic can leave one half changed.
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,9 +12,10 @@ mod statements;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use parking_lot::{Mutex, RwLock};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -153,7 +154,7 @@ impl Sqlite {
         let (request, mut report) = (Arc::clone(&self.close_request), Some(report));
         // The request passes through the queue, so that it comes after the writes that wait there.
         let (call, outcome) = Call::new(erased(move |_| {
-            *request.lock().unwrap_or_else(PoisonError::into_inner) = report.take();
+            *request.lock() = report.take();
             Ok::<(), DbError>(())
         }));
         self.start(call, Access::Write).await;
@@ -176,11 +177,11 @@ impl Sqlite {
 
 impl Readers {
     fn run(&self, mut call: Call) {
-        let idle = self.idle.read().unwrap_or_else(PoisonError::into_inner);
+        let idle = self.idle.read();
         if self.is_closed.load(Ordering::Relaxed) {
             return call.end(Err(DbError::closed()));
         }
-        let connection = idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let connection = idle.lock().pop();
         let read = || {
             let connection = connection.map_or_else(|| open_reader(&self.path), Ok)?;
             connection.execute_batch("BEGIN")?;
@@ -189,7 +190,7 @@ impl Readers {
             Ok(connection)
         };
         let ended = read().map(|connection| {
-            idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
+            idle.lock().push(connection);
         });
         call.end(ended.map_err(|error| db_error(&error)));
     }
@@ -218,7 +219,7 @@ impl Writer {
             for call in calls.drain(..) {
                 call.end(committed.clone());
             }
-            let close_request = self.close_request.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let close_request = self.close_request.lock().take();
             if let Some(report) = close_request {
                 // A caller that has given up needs no result.
                 let _ = report.send(self.close());
@@ -231,8 +232,8 @@ impl Writer {
     /// Moves the log into the database. The lock on the file ends with the writer.
     fn close(mut self) -> Result<(), DbError> {
         let connection = self.take_connection()?;
-        let idle = self.readers.idle.write().unwrap_or_else(PoisonError::into_inner);
-        idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        let idle = self.readers.idle.write();
+        idle.lock().clear();
         let closed = sqlite::close_whole(connection);
         // A child process that is just being started shares the open file, so closing it would not end the lock at once.
         drop(self.lock.unlock());
@@ -295,8 +296,8 @@ impl Writer {
 
     /// Writes SQLite's log again and opens the database, while nobody else has it open.
     fn reopen(&self) -> Result<Connection, DbError> {
-        let idle = self.readers.idle.write().unwrap_or_else(PoisonError::into_inner);
-        idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        let idle = self.readers.idle.write();
+        idle.lock().clear();
         let path = &self.readers.path;
         sqlite::rewrite_log(path).map_err(|error| DbError::Unavailable(error.to_string()))?;
         let open = || {

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
+use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use http::request::Parts;
@@ -44,10 +45,10 @@ impl<T: DeserializeOwned> Json<T> {
         request: Request,
         check: impl FnOnce(&T, &[u8], &Warnings) -> Result<(), ApiError>,
     ) -> Result<Self, ApiError> {
-        let (packed, warnings) = (packed(request.headers()), Warnings::of(request.extensions()));
+        let (format, warnings) = (BodyFormat::of(request.headers()), Warnings::of(request.extensions()));
         let bytes = read_body(request).await?;
         // Compressed bodies are rejected, because they could be far larger than the server's limits once unpacked.
-        let text = body_text(packed, &bytes, 0)?;
+        let text = body_text(format, &bytes, 0)?;
         let value = parse_json(&text, &warnings);
         if let Ok(value) = &value {
             check(value, &text, &warnings)?;
@@ -91,12 +92,32 @@ pub fn packed(headers: &HeaderMap) -> Packed {
     }
 }
 
+/// What the headers of a request say about its body.
+#[derive(Debug, Clone, Copy)]
+pub struct BodyFormat {
+    packed: Packed,
+    /// Other charsets are ignored, because many clients declare a default that they do not use.
+    utf16: Option<&'static Encoding>,
+}
+
+impl BodyFormat {
+    /// Reads `Content-Encoding` and `Content-Type`.
+    #[must_use]
+    pub fn of(headers: &HeaderMap) -> Self {
+        // Most requests have no parameter, and need no parser.
+        let with_parameters = headers.get(CONTENT_TYPE).filter(|kind| kind.as_bytes().contains(&b';'));
+        let declared = with_parameters.and_then(|kind| text::declared_charset(kind.to_str().ok()?));
+        Self { packed: packed(headers), utf16: declared.filter(|charset| [UTF_16LE, UTF_16BE].contains(charset)) }
+    }
+}
+
 /// The text of a body as UTF-8. Clients also send byte-order marks and UTF-16. A body compressed with gzip may have
 /// `unpacked_max_bytes`, and 0 refuses it.
 ///
 /// # Errors
 /// 415 for an unsupported compression, 413 for too many bytes, 400 for damaged data.
-pub fn body_text(packed: Packed, body: &[u8], unpacked_max_bytes: usize) -> Result<Cow<'_, [u8]>, ApiError> {
+pub fn body_text(format: BodyFormat, body: &[u8], unpacked_max_bytes: usize) -> Result<Cow<'_, [u8]>, ApiError> {
+    let BodyFormat { packed, utf16 } = format;
     let takes_gzip = unpacked_max_bytes > 0;
     let is_gzip = packed == Packed::Gzip || body.starts_with(b"\x1F\x8B");
     if packed == Packed::Other || (is_gzip && !takes_gzip) {
@@ -107,7 +128,11 @@ pub fn body_text(packed: Packed, body: &[u8], unpacked_max_bytes: usize) -> Resu
     }
     // The length was checked before. UTF-16 becomes at most half as long again in UTF-8.
     let max_bytes = if is_gzip { unpacked_max_bytes } else { body.len().saturating_mul(2) };
-    text::plain(body, max_bytes).map_err(|error| match error {
+    let text = match utf16 {
+        Some(charset) => text::decode_as(body, charset, max_bytes).map(|text| text.into_owned().into_bytes().into()),
+        None => text::plain(body, max_bytes),
+    };
+    text.map_err(|error| match error {
         TextError::TooLarge { .. } => ApiError::too_large(format!("the request body: {error}")),
         TextError::NoText { .. } => {
             ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("the request body: {error}"))
@@ -268,8 +293,16 @@ mod tests {
         let text = r#"{"origin":{"lat":41.9}}"#;
         let marked = format!("\u{FEFF}{text}");
         let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for body in [text.as_bytes(), marked.as_bytes(), &utf16, &utf16[2..]] {
-            let plain = body_text(Packed::No, body, 0).unwrap();
+        for (kind, body) in [
+            ("application/json", text.as_bytes()),
+            ("text/plain; charset=ISO-8859-1", text.as_bytes()),
+            ("application/json", marked.as_bytes()),
+            ("application/json", &utf16),
+            ("application/json; charset=utf-8", &utf16),
+            ("application/json; charset=utf-16", &utf16[2..]),
+        ] {
+            let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(kind))]);
+            let plain = body_text(BodyFormat::of(&headers), body, 0).unwrap();
             assert_eq!(*plain, *text.as_bytes());
             parse_json::<Order>(&plain, &Warnings::default()).unwrap();
         }
@@ -289,7 +322,7 @@ mod tests {
             (Packed::No, gzip, 0, 415),
             (Packed::Gzip, gzip, 100, 400),
         ] {
-            let error = body_text(packed, body, max).unwrap_err();
+            let error = body_text(BodyFormat { packed, utf16: None }, body, max).unwrap_err();
             assert_eq!(error.status, status, "{packed:?}: {}", error.detail);
             assert!(error.detail.contains("expected"), "{}", error.detail);
         }

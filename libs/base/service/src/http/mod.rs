@@ -18,7 +18,6 @@ mod table;
 mod traced;
 mod upgrade;
 mod warnings;
-mod write_timeout;
 
 pub use crate::auth::Answer;
 pub use admission::{ResponseBudget, ResponseFull, release_admission};
@@ -26,7 +25,7 @@ pub use api_common::{nearest, restriction};
 pub use coded_errors::with_coded_errors;
 pub use error::ApiError;
 pub use event_stream::event_stream;
-pub use extract::{Json, Packed, Path, Query, body_text, not_json, packed};
+pub use extract::{BodyFormat, Json, Packed, Path, Query, body_text, not_json, packed};
 pub use fast_path::{FastPath, FastPaths};
 pub use http_client::addressee;
 pub use measured::RequestMetrics;

@@ -16,13 +16,13 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::{ClientCertificate, Tls};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio_io_timeout::TimeoutWriter;
 
 use super::admission::Surplus;
 use super::fast_path::FastPaths;
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
 use super::slots::{Slots, accept};
-use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
 use crate::file_budget::FileBudget;
 use crate::memory::Gauge;
@@ -165,7 +165,10 @@ where
                 ip: peer.ip().to_canonical(),
                 is_coordinator: certificate.as_ref().is_some_and(|shown| shown.has_name(COORDINATOR)),
             });
-            let stream = RefusalRewriter::new(WriteTimeout::new(stream, write_timeout));
+            // Otherwise a client that never reads would hold the connection and its response for ever.
+            let mut stream = TimeoutWriter::new(stream);
+            stream.set_timeout(Some(write_timeout));
+            let stream = RefusalRewriter::new(Box::pin(stream));
             let upgrade = Arc::new(OnceLock::new());
             let service =
                 guarded(service, name, origin_check, peer.ip(), for_guard, slot.surplus, Arc::clone(&upgrade));

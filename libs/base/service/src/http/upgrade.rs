@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A connection over any transport.
@@ -45,7 +46,7 @@ impl Upgrade {
     }
 
     pub(super) async fn run(self, socket: impl Socket + 'static, sent: Bytes) {
-        let work = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let work = self.0.lock().take();
         if let Some(work) = work {
             work(Box::new(socket), sent).await;
         }

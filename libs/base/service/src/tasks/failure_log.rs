@@ -3,12 +3,13 @@
 //! The checks are sampled, because a loop that hangs reports nothing, and some report both a success and an error in each round.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Checks, lock};
+use super::Checks;
 use crate::shutdown::Shutdown;
 
 /// A change is logged once two samples in a row show it.
@@ -21,7 +22,7 @@ pub(super) async fn run(checks: Weak<Mutex<Checks>>, shutdown: Shutdown) {
     while shutdown.sleep(SAMPLE_EVERY).await
         && let Some(checks) = checks.upgrade()
     {
-        for (&check, state) in lock(&checks).iter() {
+        for (&check, state) in checks.lock().iter() {
             if let Some(error) = state.failure() {
                 if !failing.insert(check) && logged.get(check).is_none_or(|at| at.elapsed() >= REPEAT_EVERY) {
                     logged.insert(check, Instant::now());

@@ -7,7 +7,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 
-use super::{Check, Tasks, lock};
+use super::{Check, Tasks};
 use crate::metrics::Metrics;
 
 /// Adds the state of the checks and of the log to a server's metrics.
@@ -22,7 +22,7 @@ impl Collector for Health {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut gauge = |name: &str, help: &str, value_of: fn(&Check) -> Option<i64>| {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            lock(&self.0.checks).iter().try_for_each(|(name, check)| match value_of(check) {
+            self.0.checks.lock().iter().try_for_each(|(name, check)| match value_of(check) {
                 Some(value) => family.encode_family(&[("check", *name)])?.encode_gauge(&value),
                 None => Ok(()),
             })

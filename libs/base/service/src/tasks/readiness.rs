@@ -6,7 +6,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Check, Tasks, lock};
+use super::{Check, Tasks};
 
 /// The code of a failed check that has no more specific one.
 pub const FAILED: &str = "failed";
@@ -90,7 +90,7 @@ impl Tasks {
     #[must_use]
     pub fn readiness(&self) -> Readiness {
         let (mut checks, mut is_ready) = (BTreeMap::new(), true);
-        for (&name, check) in lock(&self.checks).iter() {
+        for (&name, check) in self.checks.lock().iter() {
             let report = CheckReport::of(check);
             is_ready &= report.ok || !check.is_required;
             checks.insert(name, report);

@@ -1,6 +1,6 @@
 //! A cache of the subsets of zones that were recently in force, so that their routers are built once.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use super::zone::NoFlyZone;
 
@@ -37,7 +37,7 @@ impl<T: Clone> SubsetCache<T> {
         if left_out.is_empty() {
             return None;
         }
-        let mut sets = self.sets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sets = self.sets.lock();
         let set = if let Some(place) = sets.iter().position(|(key, _)| *key == left_out) {
             sets.remove(place).1
         } else {

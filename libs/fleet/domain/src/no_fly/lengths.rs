@@ -1,7 +1,8 @@
 //! A cache of the lengths of routes. The dispatcher asks for those between chargers, orders and waiting drones in every round.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::geo::Point;
 
@@ -19,7 +20,7 @@ impl LengthCache {
     /// The cached length from `from` to `to`, or else that from `compute`, which runs without the lock.
     pub(super) fn get_or(&self, from: Point, to: Point, compute: impl FnOnce() -> f64) -> f64 {
         let key = [from.lat, from.lon, to.lat, to.lon].map(f64::to_bits);
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         let old = {
             let [young, old] = &*lock();
             if let Some(km) = young.get(&key) {

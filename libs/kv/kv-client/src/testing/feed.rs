@@ -2,18 +2,19 @@
 
 use std::convert::Infallible;
 use std::fmt::Write;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kv_api::{WatchGap, WatchQuery};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
 
 use super::request::query;
-use super::state::{Call, Inner, lock};
+use super::state::{Call, Inner};
 use super::store::{Logged, Reply, invalid};
 
 /// The feed of one watcher. An event's id is the number of changes up to it.
@@ -34,7 +35,7 @@ struct Feed {
 pub(super) fn serve(inner: &Arc<Mutex<Inner>>, call: Call, uri: &Uri) -> Result<Response, Reply> {
     let query: WatchQuery = query(uri)?;
     let feed = {
-        let held = lock(inner);
+        let held = inner.lock();
         let at = match &query.after {
             Some(id) => id.parse().map_err(|error| invalid(&error))?,
             None => held.store.logged_len(),
@@ -70,7 +71,7 @@ impl Feed {
     }
 
     fn events(&mut self) -> Option<String> {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         if inner.store.disconnects() != self.disconnects {
             return None;
         }

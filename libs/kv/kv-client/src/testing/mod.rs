@@ -4,7 +4,7 @@
 //! ordered), time to live, counters, requests on a prefix, locks, request ids, and watches (which do not report expiry by time).
 //! Tests can also make it fail, slow it down, or let another client change something just before a call is executed.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -14,6 +14,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use http_client::addressee::{ANY, FOR_HEADER, SERVICE_HEADER};
 use kv_api::{BatchBody, MAX_VALUE_BYTES, REQUEST_ID_HEADER};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -24,7 +25,7 @@ pub use store::Store;
 
 use crate::{Kv, Options};
 use request::{query, route};
-use state::{Hook, Inner, lock};
+use state::{Hook, Inner};
 use store::{Reply, invalid, ok};
 
 mod feed;
@@ -78,7 +79,7 @@ impl FakeKv {
 
     /// Reads or changes the data directly, like another client. Keep it short, because calls wait meanwhile.
     pub fn with<R>(&self, action: impl FnOnce(&mut Store) -> R) -> R {
-        action(&mut lock(&self.inner).store)
+        action(&mut self.inner.lock().store)
     }
 
     /// Writes `key` directly.
@@ -103,55 +104,55 @@ impl FakeKv {
 
     /// The next `times` calls of this kind fail in this way.
     pub fn fail_next(&self, call: Call, times: usize, fault: Fault) {
-        lock(&self.inner).faults.extend(std::iter::repeat_n((call, fault), times));
+        self.inner.lock().faults.extend(std::iter::repeat_n((call, fault), times));
     }
 
     /// Every call fails in this way, until this is called with `None`.
     pub fn outage(&self, fault: Option<Fault>) {
-        lock(&self.inner).outage = fault;
+        self.inner.lock().outage = fault;
     }
 
     /// Delays every call by this time; zero by default.
     pub fn delay(&self, delay: Duration) {
-        lock(&self.inner).delay = delay;
+        self.inner.lock().delay = delay;
     }
 
     /// Makes scans return at most this many items per page, like a kvfront on a slow link.
     pub fn shorten_pages(&self, items: usize) {
-        lock(&self.inner).store.page_max = Some(items.max(1));
+        self.inner.lock().store.page_max = Some(items.max(1));
     }
 
     /// Makes `GET /cluster` report that this many of the three nodes are down. Nothing else changes.
     pub fn silence_nodes(&self, nodes: usize) {
-        lock(&self.inner).silent_nodes = nodes;
+        self.inner.lock().silent_nodes = nodes;
     }
 
     /// Makes the server ignore `wait_sec`, like a kvfront of an earlier release.
     pub fn ignore_wait(&self) {
-        lock(&self.inner).ignores_wait = true;
+        self.inner.lock().ignores_wait = true;
     }
 
     /// Number of acquires that have begun to wait so far. [`Self::count`] includes them only once they have ended.
     #[must_use]
     pub fn waits(&self) -> usize {
-        lock(&self.inner).waits
+        self.inner.lock().waits
     }
 
     /// Runs `action` just before the next call of this kind is executed, like another client that wins a race.
     pub fn before_next(&self, call: Call, action: impl FnOnce(&mut Store) + Send + 'static) {
-        lock(&self.inner).hooks.push((call, Box::new(action)));
+        self.inner.lock().hooks.push((call, Box::new(action)));
     }
 
     /// Number of connections that clients have probed.
     #[must_use]
     pub fn probes(&self) -> usize {
-        lock(&self.inner).probes
+        self.inner.lock().probes
     }
 
     /// Number of calls of this kind so far, including failed ones.
     #[must_use]
     pub fn count(&self, call: Call) -> usize {
-        lock(&self.inner).seen.iter().filter(|seen| **seen == call).count()
+        self.inner.lock().seen.iter().filter(|seen| **seen == call).count()
     }
 }
 
@@ -175,10 +176,10 @@ async fn handle(
     };
     // Delays, faults and counts are for a test's own calls, and not for the probe of a new connection.
     if call == Call::Health && headers.get(FOR_HEADER).is_some_and(|services| services == ANY) {
-        lock(&inner).probes += 1;
+        inner.lock().probes += 1;
         return [(SERVICE_HEADER, "kvfront")].into_response();
     }
-    let delay = lock(&inner).delay;
+    let delay = inner.lock().delay;
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
     }
@@ -187,7 +188,7 @@ async fn handle(
         _ => None,
     };
     let (fault, mut reply) = {
-        let mut inner = lock(&inner);
+        let mut inner = inner.lock();
         let inner = &mut *inner;
         inner.seen.push(call);
         let planned = inner.faults.iter().position(|(on, _)| *on == call);

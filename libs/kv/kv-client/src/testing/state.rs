@@ -1,7 +1,6 @@
 //! The state that a test shares with the fake server: the data, the planned faults, and the calls so far.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::store::Store;
@@ -76,8 +75,4 @@ pub(super) struct Inner {
     pub(super) silent_nodes: usize,
     pub(super) ignores_wait: bool,
     pub(super) waits: usize,
-}
-
-pub(super) fn lock(inner: &Mutex<Inner>) -> std::sync::MutexGuard<'_, Inner> {
-    inner.lock().unwrap_or_else(PoisonError::into_inner)
 }

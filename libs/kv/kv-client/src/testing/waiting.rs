@@ -1,20 +1,20 @@
 //! `wait_sec` of the fake server.
 
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use axum::http::Uri;
 use kv_api::WaitingAcquireQuery;
+use parking_lot::Mutex;
 
 use super::request::query;
-use super::state::{Inner, lock};
+use super::state::Inner;
 
 /// Waits until the lock `name` is free or the request's `wait_sec` is over. Returns how long that took; `None` if it did not wait.
 pub(super) async fn for_lock(inner: &Mutex<Inner>, name: &str, uri: &Uri) -> Option<Duration> {
     let wait = Duration::try_from_secs_f64(query::<WaitingAcquireQuery>(uri).ok()?.wait_sec?).ok()?;
     let arrived = Instant::now();
     let mut updates = {
-        let mut inner = lock(inner);
+        let mut inner = inner.lock();
         if inner.ignores_wait || !inner.store.is_locked(name) {
             return None;
         }
@@ -22,7 +22,7 @@ pub(super) async fn for_lock(inner: &Mutex<Inner>, name: &str, uri: &Uri) -> Opt
         inner.store.subscribe()
     };
     loop {
-        let expires = lock(inner).store.locked_until(name);
+        let expires = inner.lock().store.locked_until(name);
         let Some(expires) = expires.filter(|_| arrived.elapsed() < wait) else {
             return Some(arrived.elapsed());
         };

@@ -23,7 +23,7 @@ const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 pub(super) fn present_token<B>(request: &mut Request<B>) {
     let mut parameters = form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
     let token = match parameters.find(|(name, token)| name == "token" && !token.is_empty()) {
-        Some((_, token)) => HeaderValue::from_str(&token).ok(),
+        Some((_, token)) => HeaderValue::from_bytes(token.as_bytes()).ok(),
         None => request.headers().get("x-consul-token").cloned(),
     };
     if let Some(token) = token {

@@ -9,10 +9,11 @@
 //!
 //! A client's write is retried only after a conflict, never after an unknown outcome.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use service::metrics::Metrics;
 use tokio::sync::Semaphore;
@@ -22,7 +23,6 @@ use super::cache::{Cache, State};
 use super::held::HeldKeys;
 use super::write_queue::WriteQueues;
 use crate::error::{Error, Result};
-use crate::locked;
 use crate::model::record::{Key, Record, WriteTime};
 use crate::model::session::{Holder, Scope, Session, SessionId};
 use crate::model::write::{Content, Outcome, Write};
@@ -118,7 +118,7 @@ impl Keys {
     }
 
     async fn write_in_turn(&self, key: &Key, write: &Write, scope: &Scope, deadline: Instant) -> Result<Outcome> {
-        let cached = locked(&self.cache).take(key);
+        let cached = self.cache.lock().take(key);
         let mut is_guess = cached.is_some();
         let mut state = match cached {
             Some(state) => state,
@@ -177,11 +177,11 @@ impl Keys {
 
     /// Frees the keys that this adapter has seen held by a session, which must have ended.
     pub(crate) async fn free_keys_of(&self, session: SessionId) {
-        let keys = locked(&self.held).keys_of(session);
+        let keys = self.held.lock().keys_of(session);
         let free = |key| async move {
             match self.get(&key).await {
-                Err(Error::Store(_)) => locked(&self.held).check_within(session, Duration::ZERO),
-                _ => locked(&self.held).forget(session, &key),
+                Err(Error::Store(_)) => self.held.lock().check_within(session, Duration::ZERO),
+                _ => self.held.lock().forget(session, &key),
             }
         };
         stream::iter(keys).for_each_concurrent(PARALLEL_KEYS, free).await;
@@ -230,15 +230,15 @@ impl Keys {
 
     /// Decodes a record, and tracks its holder. That precedes the check of the session, so the reaper handles any later end.
     pub(crate) fn observe(&self, key: &Key, found: &Versioned) -> Result<Record> {
-        decode(key.stored(), &found.json).inspect(|record| locked(&self.held).observe(key, record))
+        decode(key.stored(), &found.json).inspect(|record| self.held.lock().observe(key, record))
     }
 
     async fn swap(&self, key: &Key, from: &State, to: &Record) -> Result<Swap> {
         let ttl = to.entry.is_none().then(|| self.marker_ttl(to));
         let swap = self.store.swap(key.stored(), from.version, Some(encode(to).into()), ttl).await?;
         if let Swap::Done(version) = swap {
-            locked(&self.held).observe(key, to);
-            locked(&self.cache).insert(key, State { version: Some(version), record: to.clone() });
+            self.held.lock().observe(key, to);
+            self.cache.lock().insert(key, State { version: Some(version), record: to.clone() });
         }
         Ok(swap)
     }

@@ -17,7 +17,6 @@ use super::access::{Keys, MARKER_LIFETIME, PARALLEL_KEYS, RETRY_TIMEOUT};
 use super::listing::{Format, Listing};
 use super::summary::{Change, Summary};
 use crate::error::{Error, Result};
-use crate::locked;
 use crate::model::record::Key;
 use crate::model::selection::Selection;
 use crate::model::session::SessionId;
@@ -116,7 +115,7 @@ impl Keys {
                 return Result::Ok(Vec::new());
             }
             // The reaper frees its other keys. A list of folders would find them only one at a time.
-            locked(&self.held).check_within(session, Duration::ZERO);
+            self.held.lock().check_within(session, Duration::ZERO);
             Ok(keys)
         };
         let ended: Vec<Key> = stream::iter(held).map(if_ended).buffer_unordered(PARALLEL_KEYS).try_concat().await?;

@@ -1,15 +1,15 @@
 //! Orders this adapter's writes. Those to one key take turns, or all but one compare-and-swap of each round would fail.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::{Error, Result};
-use crate::locked;
 use crate::model::record::Key;
 
 /// The longest time for which a snapshot pauses writes.
@@ -52,7 +52,7 @@ pub(super) struct Ticket<'a> {
 
 impl WriteQueues {
     pub(super) fn join<'a>(&'a self, key: &'a Key) -> Ticket<'a> {
-        let mut queues = locked(&self.queues);
+        let mut queues = self.queues.lock();
         let (queue, tickets) = queues.entry(key.clone()).or_default();
         *tickets += 1;
         Ticket { number: queue.issued.fetch_add(1, SeqCst), all: self, key, queue: Arc::clone(queue) }
@@ -61,7 +61,7 @@ impl WriteQueues {
     /// Delays new writes under a prefix until the guard is dropped, or for [`MAX_PAUSE`].
     pub(super) fn pause(&self, prefix: &Key) -> DropGuard {
         let ended = CancellationToken::new();
-        let mut pauses = locked(&self.pauses);
+        let mut pauses = self.pauses.lock();
         pauses.retain(|pause| !pause.ended.is_cancelled());
         pauses.push(Pause { prefix: prefix.clone(), until: Instant::now() + MAX_PAUSE, ended: ended.clone() });
         ended.drop_guard()
@@ -72,7 +72,7 @@ impl Ticket<'_> {
     pub(super) async fn turn(&self, deadline: Instant) -> Result<tokio::sync::MutexGuard<'_, Turn>> {
         // A write waits for one pause only, so that a series of snapshots cannot starve it.
         let applies = |pause: &&Pause| self.key.name().starts_with(pause.prefix.name()) && !pause.ended.is_cancelled();
-        let pause = locked(&self.all.pauses).iter().rfind(applies).cloned();
+        let pause = self.all.pauses.lock().iter().rfind(applies).cloned();
         if let Some(pause) = pause {
             let _ = timeout_at(pause.until, pause.ended.cancelled()).await;
         }
@@ -87,7 +87,7 @@ impl Ticket<'_> {
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut queues = locked(&self.all.queues);
+        let mut queues = self.all.queues.lock();
         match queues.get_mut(self.key) {
             Some((_, tickets @ 2..)) => *tickets -= 1,
             _ => drop(queues.remove(self.key)),

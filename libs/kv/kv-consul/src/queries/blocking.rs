@@ -9,10 +9,11 @@
 //! checks and reads include their wait for a slot, so other keys and queries cannot postpone them.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use service::Shutdown;
 use service::metrics::Metrics;
@@ -22,7 +23,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::query::{Query, View};
 use crate::error::{Error, Result};
 use crate::keys::{Keys, PARALLEL_KEYS};
-use crate::locked;
 use crate::model::index::Fingerprint;
 use crate::model::session::SessionId;
 
@@ -159,7 +159,7 @@ impl Queries {
 
     /// Makes the topics that cover a key of the store read again.
     pub(crate) fn changed(self: &Arc<Self>, key: &str) {
-        let topics = locked(&self.topics);
+        let topics = self.topics.lock();
         for target in (1..=key.len()).filter_map(|end| key.get(..end)) {
             for topic in topics.get(target).into_iter().flat_map(HashMap::values) {
                 if topic.query.lists(key) || target == key && !topic.query.is_list() {
@@ -171,7 +171,7 @@ impl Queries {
 
     /// Makes all topics read again.
     pub(crate) fn resync(self: &Arc<Self>) {
-        for topic in locked(&self.topics).values().flat_map(HashMap::values) {
+        for topic in self.topics.lock().values().flat_map(HashMap::values) {
             self.schedule_read(topic);
         }
     }
@@ -185,10 +185,10 @@ impl Queries {
     }
 
     fn join(&self, query: &Query, waiter: Waiter) -> Membership<'_> {
-        let mut topics = locked(&self.topics);
+        let mut topics = self.topics.lock();
         let new = || Arc::new(Topic { query: query.clone(), state: Mutex::default() });
         let topic = topics.entry(query.target()).or_default().entry(query.clone()).or_insert_with(new);
-        let mut state = locked(&topic.state);
+        let mut state = topic.state.lock();
         let number = state.next_number;
         state.next_number += 1;
         state.waiters.insert(number, waiter);
@@ -196,7 +196,7 @@ impl Queries {
     }
 
     fn schedule_read(self: &Arc<Self>, topic: &Arc<Topic>) {
-        let mut state = locked(&topic.state);
+        let mut state = topic.state.lock();
         state.needs_read = true;
         if !std::mem::replace(&mut state.has_reader, true) {
             tokio::spawn(Arc::clone(self).read_while_needed(Arc::clone(topic)));
@@ -204,7 +204,7 @@ impl Queries {
     }
 
     async fn read_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
-        while locked(&topic.state).keeps_reader() {
+        while topic.state.lock().keeps_reader() {
             let deadline = Instant::now() + RETRY_FOR;
             let outage = async {
                 self.keys.failures.persist().await;
@@ -221,7 +221,7 @@ impl Queries {
                     continue;
                 }
             };
-            let outdated = locked(&topic.state).take_outdated(&result, first_late);
+            let outdated = topic.state.lock().take_outdated(&result, first_late);
             if let Ok(view) = &result {
                 self.schedule_checks(&topic, view);
             }
@@ -237,8 +237,8 @@ impl Queries {
     ) -> Option<(Result<View>, u64, SemaphorePermit<'_>)> {
         let slots = if topic.query.is_list() { &self.lists } else { &self.reads };
         let slot = slots.acquire().await.expect("it is never closed");
-        let first_late = locked(&topic.state).begin_read()?;
-        let has_blocking = || locked(&topic.state).waiters.values().any(Waiter::is_blocking);
+        let first_late = topic.state.lock().begin_read()?;
+        let has_blocking = || topic.state.lock().waiters.values().any(Waiter::is_blocking);
         loop {
             match Box::pin(topic.query.run(&self.keys)).await {
                 Err(Error::Store(_)) if Instant::now() < retry_until && has_blocking() => {}
@@ -249,7 +249,7 @@ impl Queries {
     }
 
     fn schedule_checks(self: &Arc<Self>, topic: &Arc<Topic>, view: &View) {
-        let mut state = locked(&topic.state);
+        let mut state = topic.state.lock();
         state.holders = Arc::clone(&view.holders);
         if !state.has_checker && state.keeps_checker() {
             tokio::spawn(Arc::clone(self).check_while_needed(Arc::clone(topic)));
@@ -259,7 +259,7 @@ impl Queries {
     async fn check_while_needed(self: Arc<Self>, topic: Arc<Topic>) {
         for turn in 0.. {
             sleep(CHECK_EVERY).await;
-            let Some(holders) = locked(&topic.state).holders_to_check(turn) else {
+            let Some(holders) = topic.state.lock().holders_to_check(turn) else {
                 return;
             };
             let check = |holder| timeout(CHECK_TIMEOUT, self.confirm(&topic, holder));
@@ -276,7 +276,7 @@ impl Queries {
             let slot = self.checks.acquire().await;
             match self.keys.sessions.get(holder).await {
                 Ok(Some(_)) => return,
-                _ if locked(&topic.state).holders.binary_search(&holder).is_err() => return,
+                _ if topic.state.lock().holders.binary_search(&holder).is_err() => return,
                 Ok(None) => self.schedule_read(topic),
                 Err(error) => tracing::debug!(%error, "cannot check a holder's session"),
             }
@@ -297,7 +297,7 @@ async fn respond(waiters: impl IntoIterator<Item = Waiter>, result: &Result<View
 
 impl Topic {
     async fn fail(&self, reason: &str) {
-        let waiters = std::mem::take(&mut locked(&self.state).waiters);
+        let waiters = std::mem::take(&mut self.state.lock().waiters);
         let error = Error::unchanged(reason);
         respond(waiters.into_values(), &Err(error)).await;
     }
@@ -340,12 +340,12 @@ impl TopicState {
 
 impl Drop for Membership<'_> {
     fn drop(&mut self) {
-        let (query, mut topics) = (&self.topic.query, locked(&self.queries.topics));
-        locked(&self.topic.state).waiters.remove(&self.number);
+        let (query, mut topics) = (&self.topic.query, self.queries.topics.lock());
+        self.topic.state.lock().waiters.remove(&self.number);
         let target = query.target();
         // The query may have a newer topic by now, so this checks the one in the map.
         if let Some(of_target) = topics.get_mut(&target)
-            && of_target.get(query).is_some_and(|topic| locked(&topic.state).waiters.is_empty())
+            && of_target.get(query).is_some_and(|topic| topic.state.lock().waiters.is_empty())
         {
             of_target.remove(query);
             if of_target.is_empty() {

@@ -5,7 +5,6 @@ use tokio::time::{sleep, timeout};
 
 use super::rig::{MAX_BLOCKED, Rig, SEC, TestAdapter, acquire, key, under};
 use crate::keys::Consistency;
-use crate::locked;
 use crate::model::session::{Behavior, SessionId};
 use crate::queries::Query;
 
@@ -28,7 +27,7 @@ async fn other_held_keys_do_not_delay_the_failure_of_a_query() {
         let monitor = async |query| fast.block(&query, fast.index(&query).await).await;
         let mut monitors = join_all([Query::Pair(key("k")), list("k")].map(monitor));
         timeout(5 * SEC, &mut monitors).await.unwrap_err();
-        locked(&memory).unreachable = Some(if is_total { String::new() } else { id.stored() });
+        memory.lock().unreachable = Some(if is_total { String::new() } else { id.stored() });
         assert!(timeout(7 * SEC, monitors).await.unwrap().iter().all(Result::is_err));
     }
 }
@@ -41,11 +40,11 @@ async fn other_queries_do_not_delay_the_failure_of_a_read() {
     let read_all = || join_all(queries.iter().map(|query| fast.queries.read(query)));
     let mut healthy = read_all();
     timeout(SEC, &mut healthy).await.unwrap_err();
-    locked(&memory).unreadable = Some("");
+    memory.lock().unreadable = Some("");
     fast.keys.get(&key("k")).await.unwrap_err();
     timeout(2 * SEC + SEC / 10, &mut healthy).await.unwrap_err();
     assert!(healthy.await.iter().all(Result::is_ok), "a long queue and one failure are no outage");
-    locked(&memory).unreachable = Some(String::new());
+    memory.lock().unreachable = Some(String::new());
     assert!(timeout(4 * SEC + SEC / 10, read_all()).await.unwrap().iter().all(Result::is_err));
 }
 
@@ -57,10 +56,10 @@ async fn queries_share_their_checks_and_outlast_a_short_outage() {
     let index = fast.index(&query).await;
     let (results, ()) = tokio::join!(join_all((0..MAX_BLOCKED).map(|_| fast.block(&query, index))), async {
         sleep(SEC).await;
-        locked(&memory).unreachable = Some(String::new());
+        memory.lock().unreachable = Some(String::new());
         sleep(4 * SEC).await;
-        locked(&memory).unreachable = None;
+        memory.lock().unreachable = None;
     });
     assert_eq!(results, vec![Ok(index); MAX_BLOCKED]);
-    assert!(locked(&memory).gets < 200);
+    assert!(memory.lock().gets < 200);
 }

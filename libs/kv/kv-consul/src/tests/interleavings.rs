@@ -12,6 +12,7 @@ use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 
 use super::rig::{Rig, SEC, TestAdapter, acquire, content, key, set, under};
+use crate::StoreError;
 use crate::error::{Error, Result};
 use crate::keys::{Consistency, Format};
 use crate::model::KEY_PREFIX;
@@ -21,7 +22,6 @@ use crate::model::write::{Content, Outcome, Write};
 use crate::model::{decode, encode};
 use crate::queries::Query;
 use crate::sessions::Update;
-use crate::{StoreError, locked};
 
 const SEEDS: u64 = 20;
 const CLIENTS: u64 = 6;
@@ -63,7 +63,7 @@ struct Run {
 
 impl Run {
     fn now(&self) -> usize {
-        locked(&self.rig.memory).log.len()
+        self.rig.memory.lock().log.len()
     }
 
     async fn read(&self, instance: &TestAdapter, prefix: &'static str, known: u64) -> Result<u64> {
@@ -115,7 +115,7 @@ impl Run {
     fn replay(&self) -> Vec<World> {
         let (mut worlds, mut ended, mut applied) = (vec![World::default()], HashSet::new(), HashSet::new());
         let (seed, writes) = (self.seed, self.writes.borrow());
-        for (stored, json) in &locked(&self.rig.memory).log {
+        for (stored, json) in &self.rig.memory.lock().log {
             let mut world = worlds.last().unwrap().clone();
             match (SessionId::from_stored(stored), json) {
                 (Some(id), Some(_)) => {
@@ -176,7 +176,7 @@ async fn writes_apply_once_reads_are_snapshots_and_watchers_end_up_to_date() {
     let mut unknown = 0;
     for seed in 0..SEEDS {
         let run = Run { seed, rig: Rig::new(seed), reads: RefCell::default(), writes: RefCell::default() };
-        locked(&run.rig.memory).fault_rate = 0.02;
+        run.rig.memory.lock().fault_rate = 0.02;
         let watchers = ["", "a", "b"].map(|prefix| (prefix, Cell::new(0)));
         let watching = join_all(watchers.iter().map(async |(prefix, index)| {
             loop {
@@ -185,7 +185,7 @@ async fn writes_apply_once_reads_are_snapshots_and_watchers_end_up_to_date() {
         }));
         let working = async {
             join_all((0..CLIENTS).map(|client| run.client(client))).await;
-            locked(&run.rig.memory).fault_rate = 0.0;
+            run.rig.memory.lock().fault_rate = 0.0;
             sleep(5 * SEC).await;
         };
         tokio::select! {
@@ -260,7 +260,7 @@ impl<'a> Contender<'a> {
 /// Keys that begin with `-` sort before `.lock`, so a scan can miss the rival's key and still find its session there.
 async fn race_for_the_last_slot(consistency: Consistency, delay: Duration, reuses_key: bool) -> usize {
     let Rig { memory, fast, slow } = Rig::new(0);
-    locked(&memory).page_delay = SEC / 4;
+    memory.lock().page_delay = SEC / 4;
     let (holder, lister) = (Contender::join(&fast, "-1").await, Contender::join(&slow, "-2").await);
     assert!(holder.enter(Vec::new(), 0).await);
     let index = fast.get(".lock").await.modify_index;
@@ -293,7 +293,7 @@ async fn a_list_with_mixed_values_evicts_no_live_holder_of_a_semaphore() {
 async fn a_semaphore_keeps_its_limit_while_a_plain_value_keeps_changing() {
     for seed in 0..SEEDS / 4 {
         let Rig { memory, fast, slow } = Rig::new(seed);
-        locked(&memory).page_delay = SEC / 5;
+        memory.lock().page_delay = SEC / 5;
         let (inside, most_inside) = (Cell::new(0), Cell::new(0));
         let contenders = join_all((0..CLIENTS).map(async |client| {
             let (mut rng, own_key) = (StdRng::seed_from_u64(seed * CLIENTS + client), format!("-{client}"));

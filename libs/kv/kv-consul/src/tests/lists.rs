@@ -6,7 +6,6 @@ use super::rig::{MAX_LIST_BYTES, Rig, SEC, TestAdapter, acquire, content, key, s
 use crate::error::{Error, Result};
 use crate::keys::Consistency::{self, Atomic, SingleScan, Snapshot};
 use crate::keys::{Format, Listing};
-use crate::locked;
 use crate::model::selection::Selection;
 use crate::model::session::{Behavior, SessionId};
 use crate::model::write::Write;
@@ -32,7 +31,7 @@ async fn fill(instance: &TestAdapter, prefix: &str, keys: usize) {
 async fn slow_scans() -> (Rig, SessionId) {
     let rig = Rig::new(0);
     fill(&rig.fast, "a/", 2).await;
-    locked(&rig.memory).page_delay = SEC / 20;
+    rig.memory.lock().page_delay = SEC / 20;
     let id = rig.fast.session(Behavior::Release, 999 * SEC, SEC).await.unwrap();
     (rig, id)
 }

@@ -1,16 +1,16 @@
 //! A store in memory with seeded delays, torn scans, gaps in watches, and writes with unknown outcomes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep};
 
-use crate::locked;
 use crate::store::{Observer, Page, Store, StoreError, Swap, Version, Versioned};
 
 const START_UNIX_MS: u64 = 1_800_000_000_000;
@@ -79,7 +79,7 @@ impl Connection {
     /// Delays a message, and returns whether it is lost.
     async fn is_lost(&self) -> bool {
         let (delay_ms, is_lost) = {
-            let Memory { rng, fault_rate, .. } = &mut *locked(&self.memory);
+            let Memory { rng, fault_rate, .. } = &mut *self.memory.lock();
             let max_ms = if rng.random_bool(*fault_rate) { 200 } else { 3 };
             (rng.random_range(1..=max_ms), rng.random_bool(*fault_rate))
         };
@@ -92,7 +92,7 @@ impl Connection {
     }
 
     async fn reach(&self, key: &str) -> Result<(), StoreError> {
-        if locked(&self.memory).unreachable.as_ref().is_some_and(|prefix| key.starts_with(prefix)) {
+        if self.memory.lock().unreachable.as_ref().is_some_and(|prefix| key.starts_with(prefix)) {
             sleep(Duration::from_secs(2)).await;
             return Err(StoreError::Unavailable("timed out".to_owned()));
         }
@@ -107,11 +107,11 @@ impl Connection {
         ttl: Option<Duration>,
     ) -> Option<Swap> {
         self.travel().await.ok()?;
-        let swap = locked(&self.memory).swap(&key, expected, new);
+        let swap = self.memory.lock().swap(&key, expected, new);
         if let (&Swap::Done(version), Some(ttl)) = (&swap, ttl) {
             tokio::spawn(async move {
                 sleep(ttl).await;
-                locked(&self.memory).swap(&key, Some(version), None);
+                self.memory.lock().swap(&key, Some(version), None);
             });
         }
         Some(swap)
@@ -123,7 +123,7 @@ impl Store for Connection {
     async fn get(&self, key: &str) -> Result<Option<Versioned>, StoreError> {
         self.reach(key).await?;
         let found = {
-            let mut memory = locked(&self.memory);
+            let mut memory = self.memory.lock();
             if memory.unreadable.is_some_and(|prefix| key.starts_with(prefix)) {
                 return Err(StoreError::Unavailable("no quorum".to_owned()));
             }
@@ -149,11 +149,11 @@ impl Store for Connection {
     /// One key a page, so that every scan can be torn.
     async fn scan(&self, prefix: &str, after: Option<String>) -> Result<Page, StoreError> {
         self.reach(prefix).await?;
-        let delay = locked(&self.memory).page_delay;
+        let delay = self.memory.lock().page_delay;
         if !delay.is_zero() {
             sleep(delay).await;
         }
-        let memory = locked(&self.memory);
+        let memory = self.memory.lock();
         let found = memory
             .values
             .range(after.clone().unwrap_or_else(|| prefix.to_owned())..)
@@ -167,7 +167,7 @@ impl Store for Connection {
 
     async fn watch(&self, _: &str, observer: Arc<dyn Observer>) {
         sleep(Duration::from_millis(100)).await;
-        let mut changes = locked(&self.memory).changes.subscribe();
+        let mut changes = self.memory.lock().changes.subscribe();
         observer.resync();
         loop {
             match (changes.recv().await, self.is_lost().await) {
@@ -178,6 +178,6 @@ impl Store for Connection {
     }
 
     fn now_ms(&self) -> u64 {
-        START_UNIX_MS + self.clock_ahead_ms + u64::try_from(locked(&self.memory).started.elapsed().as_millis()).unwrap()
+        START_UNIX_MS + self.clock_ahead_ms + u64::try_from(self.memory.lock().started.elapsed().as_millis()).unwrap()
     }
 }

@@ -1,8 +1,9 @@
 //! Two adapters whose clocks differ, and shorthands for their operations.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 

@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::rig::{MAX_BLOCKED, Rig, SEC, acquire, content, key, owner, set, under};
+use crate::SESSION_PREFIX;
 use crate::error::Error;
 use crate::keys::Consistency;
 use crate::model::duration;
@@ -12,7 +13,6 @@ use crate::model::write::Outcome::Rejected;
 use crate::model::write::{Content, Rejection, Write};
 use crate::queries::Query;
 use crate::sessions::Update;
-use crate::{SESSION_PREFIX, locked};
 
 fn key_and_list() -> [Query; 2] {
     [Query::Pair(key("k")), Query::Pairs(under(""), Consistency::Snapshot)]
@@ -35,7 +35,7 @@ async fn an_index_grows_across_deletes_and_clocks() {
         let old = fast.change("k", set(1)).await;
         let deleted = slow.change("k", Write::Delete).await;
         sleep(pause * SEC).await;
-        assert_eq!(locked(&memory).contains("consul:kv/k"), has_marker);
+        assert_eq!(memory.lock().contains("consul:kv/k"), has_marker);
         let new = slow.change("k", Write::Cas(content(2), 0)).await;
         assert!(old < deleted && deleted < new);
         assert_eq!(fast.write("k", Write::Cas(content(3), old)).await, Rejected(Rejection::StaleIndex));
@@ -47,7 +47,7 @@ async fn the_cache_saves_reads_and_decides_nothing() {
     let Rig { memory, fast, slow } = Rig::new(0);
     fast.change("k", set(1)).await;
     fast.change("k", set(2)).await;
-    assert_eq!(locked(&memory).gets, 1);
+    assert_eq!(memory.lock().gets, 1);
     slow.change("k", set(3)).await;
     let index = fast.change("k", set(2)).await;
     slow.change("k", Write::Cas(content(4), index)).await;
@@ -58,7 +58,7 @@ async fn concurrent_puts_share_writes() {
     let (rig, key) = (Rig::new(0), key("k"));
     let results = join_all((0..50).map(|n| rig.fast.keys.put(&key, content(n)))).await;
     assert!(results.iter().all(Result::is_ok));
-    assert_eq!(locked(&rig.memory).log.len(), 2);
+    assert_eq!(rig.memory.lock().log.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,14 +107,14 @@ async fn an_unreadable_session_keeps_its_keys_and_fails_their_queries() {
     let monitor = Query::Pair(key("k"));
     let (woken, ()) = tokio::join!(timeout(9 * SEC, slow.block(&monitor, index)), async {
         sleep(SEC).await;
-        locked(&memory).unreadable = Some(SESSION_PREFIX);
+        memory.lock().unreadable = Some(SESSION_PREFIX);
     });
     assert!(woken.unwrap().is_err());
     for query in key_and_list() {
         assert!(slow.queries.read(&query).await.is_err());
     }
     sleep(100 * SEC).await;
-    locked(&memory).unreadable = None;
+    memory.lock().unreadable = None;
     assert_eq!(slow.get("k").await.modify_index, index);
 }
 
@@ -139,7 +139,7 @@ async fn the_sweep_frees_keys_that_only_a_stopped_adapter_knew() {
     fast.change("k", acquire(id)).await;
     drop(fast);
     sleep(100 * SEC).await;
-    assert!(!locked(&memory).contains("consul:kv/k"));
+    assert!(!memory.lock().contains("consul:kv/k"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -169,7 +169,7 @@ async fn a_query_wakes_for_each_change_and_for_nothing_else() {
         // A client that missed the delete learns of it even without the marker.
         assert!(timeout(SEC, fast.block(&query, index)).await.unwrap().unwrap() > index);
         sleep(30 * SEC).await;
-        assert_eq!(locked(&memory).changes.receiver_count(), 0, "an idle adapter closes its watch");
+        assert_eq!(memory.lock().changes.receiver_count(), 0, "an idle adapter closes its watch");
     }
 }
 
@@ -181,12 +181,12 @@ async fn queries_share_one_read_and_have_a_limit() {
     let (woken, new) = tokio::join!(join_all((0..MAX_BLOCKED).map(|_| fast.block(&query, old))), async {
         sleep(SEC).await;
         assert_eq!(fast.block(&query, old).await, Err(Error::TooManyQueries(MAX_BLOCKED)));
-        locked(&memory).gets = 0;
+        memory.lock().gets = 0;
         slow.change("k2", set(2)).await;
         sleep(SEC).await;
         slow.change("k", set(2)).await
     });
-    assert_eq!((woken, locked(&memory).gets), (vec![Ok(new); MAX_BLOCKED], 1));
+    assert_eq!((woken, memory.lock().gets), (vec![Ok(new); MAX_BLOCKED], 1));
     fast.stop.stop();
     assert_eq!(timeout(SEC, fast.block(&query, new)).await, Ok(Ok(new)));
 }

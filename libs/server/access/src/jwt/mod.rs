@@ -6,12 +6,13 @@ mod claims;
 mod verify;
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use http_client::{Client, Credentials, Options};
 use lru::LruCache;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use service::clock::WallClock;
@@ -72,10 +73,6 @@ struct KeySet {
     verified: Mutex<LruCache<String, Claims>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Issuer {
     pub(crate) fn new(
         url: &str,
@@ -104,12 +101,12 @@ impl Issuer {
     }
 
     fn keys(&self) -> Option<Arc<KeySet>> {
-        lock(&self.keys).clone().filter(|set| self.now() < set.fetched_at + KEEP_SEC)
+        self.keys.lock().clone().filter(|set| self.now() < set.fetched_at + KEEP_SEC)
     }
 
     pub(crate) async fn verify(self: &Arc<Self>, text: &str) -> Result<Claims, JwtError> {
         let hash = token::sha256(text);
-        let known = self.keys().and_then(|set| lock(&set.verified).get(&hash).cloned());
+        let known = self.keys().and_then(|set| set.verified.lock().get(&hash).cloned());
         match known.filter(|claims| self.now() < claims.expires_at) {
             Some(claims) => Ok(claims),
             None => Box::pin(self.verify_new(text, hash)).await,
@@ -132,7 +129,7 @@ impl Issuer {
         let claims = jwt
             .verify(&set.keys, &self.url, &self.audience, &self.claim_names, self.now())
             .map_err(JwtError::Invalid)?;
-        lock(&set.verified).put(hash, claims.clone());
+        set.verified.lock().put(hash, claims.clone());
         Ok(claims)
     }
 
@@ -172,7 +169,7 @@ impl Issuer {
     }
 
     fn adopt(&self, document: &Document) {
-        let mut current = lock(&self.keys);
+        let mut current = self.keys.lock();
         if document.issuer == self.url && current.as_ref().is_none_or(|set| set.fetched_at <= document.fetched_at) {
             *current = Some(Arc::new(KeySet {
                 keys: document.keys.iter().filter_map(PublicKey::read).collect(),

@@ -1,15 +1,15 @@
 //! Resolves a command's host names before its first request, whose timeout would end before a second nameserver is tried.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use futures_util::future::join_all;
 use http_client::{ALL_NAMESERVERS_TIMEOUT, Url, lookup};
+use parking_lot::Mutex;
 
 /// Waits once for each name in a list of URLs. The HTTP client keeps the addresses, and its requests report any error.
 pub(super) fn resolve(urls: &str) {
     static TRIED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let is_new = |name: &String| TRIED.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone());
+    let is_new = |name: &String| TRIED.lock().insert(name.clone());
     let authority = |url: &str| Some(format!("{}:0", Url::parse(url.trim()).ok()?.domain()?));
     let names: Vec<_> = urls.split(',').filter_map(authority).filter(is_new).collect();
     if names.is_empty() {

@@ -86,7 +86,7 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) fn header(mut self, name: &'static str, value: &str) -> Self {
-        *self.http = self.http.header(name, value);
+        *self.http = self.http.header(name, value.as_bytes());
         self
     }
 

@@ -54,6 +54,9 @@ impl Job {
         // have no init process that would collect them.
         #[cfg(target_os = "linux")]
         let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+        // Our allocator has turned huge pages off, and the command would inherit that.
+        #[cfg(target_os = "linux")]
+        let _ = nix::sys::prctl::set_thp_disable(false);
         let leader = command.process_group(0).spawn()?;
         let group = Pid::from_child(&leader);
         let mut job = Self { leader, group, terminal: Terminal::open(group), signals };

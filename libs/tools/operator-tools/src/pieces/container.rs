@@ -7,11 +7,12 @@
 use std::collections::HashMap;
 use std::io::{self, Read as _};
 use std::process::{Child, ChildStdout, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use parking_lot::Mutex;
 use service::clock::system_clock;
 use slo::lines::Lines;
 use text::time::rfc3339;
@@ -38,7 +39,7 @@ pub(super) struct KillOnDrop(Arc<Mutex<Child>>);
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // It may have ended already.
-        let _ = lock(&self.0).kill();
+        let _ = self.0.lock().kill();
     }
 }
 
@@ -63,7 +64,7 @@ pub(super) fn logs(from_now: bool, follow: bool, sender: PieceSender) -> anyhow:
                 Some(out) => out,
                 None => {
                     // Under the lock, so that no child starts after the last one was killed.
-                    let mut child = lock(&child);
+                    let mut child = child.lock();
                     if sender.is_closed() {
                         return Ok(());
                     }
@@ -119,15 +120,11 @@ fn start(from_now: bool, follow: bool) -> anyhow::Result<(Child, ChildStdout)> {
 
 /// Waits for Compose after the end of its output. Returns an error if it failed.
 fn end_of(child: &Mutex<Child>) -> io::Result<()> {
-    let status = lock(child).wait()?;
+    let status = child.lock().wait()?;
     if status.success() {
         return Ok(());
     }
     Err(io::Error::other(format!("`compose logs` failed: {status}")))
-}
-
-fn lock(child: &Mutex<Child>) -> MutexGuard<'_, Child> {
-    child.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Takes a piece. Returns false if no more are wanted.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -18,6 +18,7 @@ use clap::Args as ClapArgs;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use lru::LruCache;
 use outbound::signature::{self, is_signed};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 use service::Shutdown;
@@ -167,13 +168,13 @@ async fn take(
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let id = header(if receiver.secret.is_some() { signature::ID } else { KEY });
     let arrivals = {
-        let mut known = receiver.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = receiver.arrivals.lock();
         let number = known.len() + 1;
         let arrivals = known.get_or_insert_mut(id.to_owned(), || Arrivals { number, count: 0 });
         arrivals.count += 1;
         *arrivals
     };
-    let answer = receiver.answers.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    let answer = receiver.answers.lock().pop_front();
     let status = answer.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
     let is_lost = rand::random_bool(receiver.lose_answers);
     let what = match &receiver.secret {
@@ -223,7 +224,7 @@ struct Ledger {
 }
 
 async fn ledger(State(receiver): State<Arc<Receiver>>) -> axum::Json<Ledger> {
-    let known = receiver.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = receiver.arrivals.lock();
     axum::Json(Ledger {
         arrivals: known.iter().map(|(id, known)| (id.clone(), known.count)).collect(),
         messages: known.len(),

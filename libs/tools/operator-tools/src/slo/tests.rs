@@ -111,7 +111,9 @@ async fn logs_and_slo_files_are_read_as_people_save_them() {
         ("coloured", plain.replace("lb-1  | ", "\x1b[36mlb-1  | \x1b[0m").into_bytes()),
     ] {
         std::fs::write(&file, bytes).unwrap();
-        for objectives in [objectives.into(), format!("\u{FEFF}{objectives}").into(), utf16(objectives)] {
+        for objectives in
+            [objectives.into(), format!("\u{FEFF}{objectives}").into(), utf16(&format!("\u{FEFF}{objectives}"))]
+        {
             std::fs::write(&spec, objectives).unwrap();
             // A quarter of the budget would have to remain, but 5 failures of 25 use all of it.
             assert_eq!(exit_code(&file, &["--slo", spec.to_str().unwrap()]).await, 1, "{name}");

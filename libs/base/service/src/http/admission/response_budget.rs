@@ -1,6 +1,8 @@
 //! Reserves a response part by part, before it is built.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::ticket::{SMALL_BODY_BYTES, Ticket};
 
@@ -34,7 +36,7 @@ impl ResponseBudget {
     /// The part does not fit, and the caller must drop it.
     pub fn reserve(&self, bytes: usize) -> Result<(), ResponseFull> {
         let Some(ticket) = &self.ticket else { return Ok(()) };
-        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parts = self.parts.lock();
         let total = parts.bytes.saturating_add(bytes);
         let is_allowed = parts.bytes == 0 || total <= ticket.response.max_bytes();
         if total > SMALL_BODY_BYTES && !(is_allowed && ticket.response.grow_to(total)) {
@@ -50,7 +52,7 @@ impl ResponseBudget {
     /// # Errors
     /// A part has been rejected.
     pub fn check(&self) -> Result<(), ResponseFull> {
-        let parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let parts = self.parts.lock();
         if parts.is_full { Err(ResponseFull) } else { Ok(()) }
     }
 }

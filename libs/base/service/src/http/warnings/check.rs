@@ -25,12 +25,12 @@ impl Warnings {
     /// # Errors
     /// 400 with the first name that cannot be ignored.
     pub fn check(&self) -> Result<(), ApiError> {
-        let effect = self.notes().effect;
+        let effect = self.0.lock().effect;
         if effect.only_warns() {
             return Ok(());
         }
         self.parameters(&[]);
-        if let Some(unknown) = self.notes().unknown.iter().find(|unknown| effect.rejects(unknown)) {
+        if let Some(unknown) = self.0.lock().unknown.iter().find(|unknown| effect.rejects(unknown)) {
             return Err(unknown.rejection());
         }
         // Rejects a request whose unknown names are too many to be listed.
@@ -44,7 +44,7 @@ impl Warnings {
     pub fn check_json(&self, json: &[u8]) -> Result<(), ApiError> {
         self.check()?;
         let unknown = self.unknown_paths();
-        if unknown.is_empty() || self.notes().effect.only_warns() {
+        if unknown.is_empty() || self.0.lock().effect.only_warns() {
             return Ok(());
         }
         let mut wrappers = fields_of(json).into_iter().filter(|(name, _)| unknown.contains(name));
@@ -53,7 +53,7 @@ impl Warnings {
     }
 
     fn check_recipients(&self, unknown: &[String], json: &[u8]) -> Result<(), ApiError> {
-        let notes = self.notes();
+        let notes = self.0.lock();
         if !notes.effect.has_recipients() {
             return Ok(());
         }
@@ -67,13 +67,13 @@ impl Warnings {
 
     /// Replaces the route's effect, where it depends on the request.
     pub fn set_effect(&self, effect: Effect) {
-        self.notes().effect = effect;
+        self.0.lock().effect = effect;
     }
 
     /// Declares a conditional header that the handler evaluates.
     pub fn header(&self, name: &str) {
         let is_named = |unknown: &Unknown| unknown.kind == Kind::Header && unknown.path.eq_ignore_ascii_case(name);
-        self.notes().unknown.retain(|unknown| !is_named(unknown));
+        self.0.lock().unknown.retain(|unknown| !is_named(unknown));
     }
 
     /// Reads the body of a route that takes none, notes what [`Self::check`] must reject in it, and returns it.
@@ -94,7 +94,7 @@ impl Warnings {
             Err(_) => form_urlencoded::parse(text).map(|(name, _)| field(&name)).collect(),
         };
         self.check_recipients(&Vec::from_iter(names.iter().map(|name| name.path.clone())), text)?;
-        let notes = &mut *self.notes();
+        let notes = &mut *self.0.lock();
         notes.has_unread_body = !names.is_empty();
         let rejected = names.into_iter().find(|name| notes.effect.rejects(name));
         notes.unknown.extend(rejected);
@@ -104,11 +104,11 @@ impl Warnings {
     /// Checks what no extractor of the route will read.
     pub(in crate::http) async fn admit(&self, spec: &Spec, mut request: Request) -> Result<Request, ApiError> {
         self.set_effect(spec.effect);
-        self.notes().is_automatic = spec.is_checked_by_server;
+        self.0.lock().is_automatic = spec.is_checked_by_server;
         spec.headers.iter().for_each(|header| self.header(&header.name));
         if spec.effect.has_recipients() {
             let sender = request.extensions().get().cloned().unwrap_or(Principal::OPEN);
-            self.notes().tenant.clone_from(&sender.tenant);
+            self.0.lock().tenant.clone_from(&sender.tenant);
         }
         let examines_body = spec.effect == Effect::Bulk || !spec.effect.only_warns() && spec.is_checked_by_server;
         if examines_body && spec.body.is_none() && !request.body().is_end_stream() {
@@ -123,7 +123,7 @@ impl Warnings {
 
     /// Whether extractors check what they have read.
     pub(in crate::http) fn is_automatic(&self) -> bool {
-        self.notes().is_automatic
+        self.0.lock().is_automatic
     }
 }
 

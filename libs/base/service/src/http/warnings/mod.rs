@@ -13,7 +13,7 @@ mod tests;
 mod watch;
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api_common::restriction;
 use axum::body::{Body, HttpBody};
@@ -23,6 +23,7 @@ use http::Extensions;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -66,7 +67,7 @@ pub(super) struct Located<E> {
 impl Warnings {
     /// Adds a warning. It names the field or parameter, and says what happened instead.
     pub fn add(&self, warning: impl Into<String>) {
-        let (warning, others) = (warning.into(), &mut self.notes().others);
+        let (warning, others) = (warning.into(), &mut self.0.lock().others);
         if others.len() <= WARNINGS_MAX && !others.contains(&warning) {
             others.push(warning);
         }
@@ -74,7 +75,7 @@ impl Warnings {
 
     /// Notes an unknown field, for parsers that are written by hand. `parent` is the path of its object, and empty at the top.
     pub fn unknown(&self, parent: &str, name: &str, known: &[&str]) {
-        let unknown = &mut self.notes().unknown;
+        let unknown = &mut self.0.lock().unknown;
         if unknown.len() <= UNKNOWN_MAX {
             unknown.push(Unknown::new(Kind::Field, parent, name, known));
         }
@@ -90,7 +91,7 @@ impl Warnings {
 
     /// Declares all query parameters of the route, and notes the others. Only the first call counts.
     pub fn parameters(&self, known: &[&str]) {
-        let notes = &mut *self.notes();
+        let notes = &mut *self.0.lock();
         let Some(query) = notes.query.take() else { return };
         let names = form_urlencoded::parse(query.as_bytes()).map(|(name, _)| name);
         for name in names.filter(|name| !known.contains(&&**name)).take(UNKNOWN_MAX + 1) {
@@ -105,7 +106,7 @@ impl Warnings {
     pub(super) fn parameters_of<T: DeserializeOwned>(&self) {
         match api_common::field_names::<T>() {
             Some(known) => self.parameters(known),
-            None => self.notes().query = None,
+            None => self.0.lock().query = None,
         }
     }
 
@@ -127,7 +128,7 @@ impl Warnings {
     /// Returns the path at which reading stopped. The names are kept after an error too: a misspelt field explains a missing one.
     fn end_trail(&self, mut trail: Trail) -> String {
         if !trail.unknown.is_empty() {
-            let unknown = &mut self.notes().unknown;
+            let unknown = &mut self.0.lock().unknown;
             unknown.append(&mut trail.unknown);
             unknown.truncate(UNKNOWN_MAX + 1);
         }
@@ -161,7 +162,7 @@ impl Warnings {
     /// # Errors
     /// 400 with the unknown name and the known one. 400 also if the unknown names are too many to be checked.
     pub fn reject_misspelt(&self, limits: &[&str]) -> Result<(), ApiError> {
-        let unknown = &self.notes().unknown;
+        let unknown = &self.0.lock().unknown;
         let is_limit = |name: &&Unknown| name.nearest.as_deref().is_some_and(|name| limits.contains(&name));
         let Some(misspelt) = unknown.iter().find(is_limit) else {
             if unknown.len() > UNKNOWN_MAX {
@@ -177,7 +178,7 @@ impl Warnings {
     /// of a list is named once. The list is complete if [`reject_misspelt`](Self::reject_misspelt) succeeds.
     #[must_use]
     pub fn unknown_paths(&self) -> Vec<String> {
-        let notes = self.notes();
+        let notes = self.0.lock();
         let names = notes.unknown.iter().filter(|name| name.kind != Kind::Header);
         names.map(|name| name.path.clone()).collect()
     }
@@ -185,7 +186,7 @@ impl Warnings {
     /// The warnings so far.
     #[must_use]
     pub fn texts(&self) -> Vec<String> {
-        let notes = self.notes();
+        let notes = self.0.lock();
         let unknown = notes.unknown.iter().map(Unknown::to_string);
         let mut texts: Vec<String> = notes.others.iter().cloned().chain(unknown).collect();
         if texts.len() > WARNINGS_MAX {
@@ -226,15 +227,15 @@ impl Warnings {
         if request.body().size_hint().lower() <= EMPTY_BODY_MAX_BYTES {
             return request;
         }
-        self.notes().has_unread_body = true;
+        self.0.lock().has_unread_body = true;
         let warnings = self.clone();
-        request.map(|body| Body::new(body.inspect_frame(move |_| warnings.notes().has_unread_body = false)))
+        request.map(|body| Body::new(body.inspect_frame(move |_| warnings.0.lock().has_unread_body = false)))
     }
 
     /// Adds the warnings to the response.
     pub(super) async fn finish(self, response: Response) -> Response {
         let (has_query, has_unread_body) = {
-            let notes = self.notes();
+            let notes = self.0.lock();
             (notes.query.is_some(), notes.has_unread_body)
         };
         // A failed request may have ended before its query or body was read. The query of a page is for its scripts.
@@ -250,7 +251,7 @@ impl Warnings {
                 let rest = field.strip_prefix(&name.path);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
             };
-            self.notes().unknown.retain(|name| !is_cause(name));
+            self.0.lock().unknown.retain(|name| !is_cause(name));
         }
         let texts = self.texts();
         if texts.is_empty() {
@@ -258,10 +259,6 @@ impl Warnings {
         }
         // Boxed, so that the future of every other request stays small.
         Box::pin(response::with_warnings(response, texts)).await
-    }
-
-    fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
