@@ -231,6 +231,7 @@ mod tests {
             (("content-type", "text/html"), b"{\"name\":\"M\xFCller\"}".to_vec(), "not UTF-8"),
             (("content-type", "application/json; charset=utf-8"), b"\"M\xFCller\"".to_vec(), "not UTF-8"),
             (("content-type", "application/json; charset=Shift_JIS"), b"\"\x81\"".to_vec(), "Shift_JIS text with"),
+            (json, utf16(ORDER, u16::to_le_bytes), "without a byte-order mark"),
             (json, packed[..packed.len() - 9].to_vec(), "gzip"),
             (json, gzip(&vec![b' '; 4 * BODY_MAX_BYTES]), "more than"),
             (json, vec![b' '; BODY_MAX_BYTES + 1], "more than"),

@@ -76,17 +76,29 @@ pub fn declared_charset(content_type: &str) -> Option<&'static Encoding> {
 fn without_mark(saved: Cow<'_, [u8]>, max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError> {
     let text = match Encoding::for_bom(&saved) {
         Some((encoding, _)) => convert(&saved, encoding)?.into_owned().into_bytes().into(),
-        None => saved,
+        None => reject_wide(&saved).map(|()| saved)?,
     };
     (text.len() <= max_bytes).ok_or(TextError::TooLarge { max_bytes })?;
     Ok(text)
 }
 
 fn convert<'a>(saved: &'a [u8], declared: &'static Encoding) -> Result<Cow<'a, str>, TextError> {
-    match declared.decode(saved) {
-        (text, _, false) => Ok(text),
-        (_, encoding, true) if encoding == UTF_8 => Err(not_utf8(saved, Encoding::utf8_valid_up_to(saved))),
-        (_, encoding, true) => Err(TextError::Malformed(encoding.name())),
+    let (text, encoding, is_malformed) = declared.decode(saved);
+    reject_wide(text.as_bytes())?;
+    match is_malformed {
+        false => Ok(text),
+        true if encoding == UTF_8 => Err(not_utf8(saved, Encoding::utf8_valid_up_to(saved))),
+        true => Err(TextError::Malformed(encoding.name())),
+    }
+}
+
+/// UTF-16 without a mark can be valid UTF-8, and a parser would then complain of something else.
+fn reject_wide(text: &[u8]) -> Result<(), TextError> {
+    match text {
+        [0, 1..=255, ..] | [1..=255, 0, ..] => {
+            Err(TextError::NoText { what: "binary data, or UTF-16 without a byte-order mark", fix: "save it as UTF-8" })
+        }
+        _ => Ok(()),
     }
 }
 

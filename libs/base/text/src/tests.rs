@@ -80,12 +80,15 @@ fn what_is_no_text_says_what_it_is() {
         (&half, "UTF-16LE text with an incomplete or invalid character"),
         (b"\xFF\xFE\0\xD8a\0", "UTF-16LE text with an incomplete or invalid character"),
         (b"one\r\ntwo\rCaf\xE9 Roma\nfour", "line 3: \"Caf\u{FFFD} Roma\" is not UTF-8"),
+        (&utf16("Café", u16::to_le_bytes), "UTF-16 without a byte-order mark"),
+        (&utf16("{}", u16::to_be_bytes), "UTF-16 without a byte-order mark"),
         (b"one\n\xE9", "line 2: "),
         (b"\xE9", "line 1: "),
     ] {
         let error = decode(bytes, MAX).unwrap_err().to_string();
         assert!(error.contains(named) && (error.contains("expected")), "{named}: {error}");
     }
+    assert!(matches!(plain(b"{\0}\0", MAX), Err(TextError::NoText { .. })));
     // Bytes of a code page are left unchanged for the caller.
     assert_eq!(*plain(b"1;Caf\xE9", MAX).unwrap(), *b"1;Caf\xE9");
 }
