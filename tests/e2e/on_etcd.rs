@@ -90,11 +90,11 @@ async fn old_tombstones_leave_nothing_behind_but_fences() {
         assert_eq!(send(kv.http.delete(kv.url(&path))).await.status(), 200);
     }
     std::fs::write(&clock, "40000").expect("a file");
-    // The fenced cell, its reverse entry, and the marks `collected` and `grouped`.
+    // The fenced cell, its reverse entry, and the mark `collected`. No write was concurrent, so there is no mark `grouped`.
     let is_clean = async || {
         etcd.control(&["get", "--prefix", "/", "--limit=1", "-w", "json"])
-            .is_ok_and(|text| text.contains("\"count\":4}"))
+            .is_ok_and(|text| text.contains("\"count\":3}"))
     };
-    wait_until(WITHIN, "four keys are left", is_clean).await;
+    wait_until(WITHIN, "three keys are left", is_clean).await;
     assert_eq!(body(send(kv.http.delete(kv.url("/kv/fenced?fence=2"))).await).await["fence_seen"], 3);
 }

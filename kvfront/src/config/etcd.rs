@@ -36,10 +36,9 @@ pub struct EtcdArgs {
     #[arg(long, env = "BACKENDS_PASS", value_name = "PASSWORD", hide_env_values = true, help_heading = HEADING)]
     backends_pass: Option<Hidden>,
 
-    /// Whether writes share etcd transactions. Upgrade all kvfronts before setting 1. If unset, it is on in a new
-    /// namespace, or if it was set to 1 before this kvfront started
-    #[arg(long, env = "BACKENDS_GROUP_WRITES", value_name = "0|1", value_parser = switch, help_heading = HEADING)]
-    backends_group_writes: Option<bool>,
+    /// 0 sends each write in a transaction of its own, which makes batches slow
+    #[arg(long, env = "BACKENDS_GROUP_WRITES", default_value = "1", value_name = "0|1", value_parser = switch, action = clap::ArgAction::Set, help_heading = HEADING)]
+    backends_group_writes: bool,
 }
 
 /// The checked settings.
@@ -48,8 +47,8 @@ pub(crate) struct EtcdTarget {
     pub(crate) members: Vec<String>,
     pub(crate) namespace: String,
     pub(crate) security: Security,
-    /// Whether writes share transactions. `None` leaves it to the namespace.
-    pub(crate) group_writes: Option<bool>,
+    /// Whether writes share transactions.
+    pub(crate) group_writes: bool,
 }
 
 impl EtcdArgs {

@@ -56,7 +56,6 @@ impl EtcdEngine {
                 if let Err(error) = read {
                     beat.failed(error);
                 } else {
-                    self.store.mark_if_requested().await;
                     match self.check_clock() {
                         Ok(()) => beat.ok(),
                         Err(error) => beat.failed_as(error.code(), error.to_string()),

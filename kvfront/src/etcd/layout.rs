@@ -3,11 +3,11 @@
 //! | key | value | |
 //! |---|---|---|
 //! | `cell/dKEY`, `cell/lLOCK` | a format byte, then the register's state | the source of truth |
-//! | `due/TIME/dKEY` | | when a value expires; older kvfronts also put their tombstones here |
+//! | `due/TIME/dKEY` | | when a value expires; early releases have also stored their tombstones here |
 //! | `old/TIME/dKEY` | | when a tombstone may go |
 //! | `reverse/…` | | the keys in reverse order: etcd sorts backwards only after reading a whole range |
 //! | `collected` | | written with each removal of cells |
-//! | `grouped` | | present if a revision may change several cells; written with each one that does |
+//! | `grouped` | | written with each group of swaps, so that etcd applies its quota |
 
 use std::ops::Range;
 
@@ -57,11 +57,6 @@ impl Layout {
 
     pub(super) fn cell(&self, key: &Key) -> Bytes {
         [&self.cell, key.as_text()].concat().into()
-    }
-
-    /// The cells of all values and locks.
-    pub(super) fn all_cells(&self) -> RangeRequest {
-        between(self.cell.clone().into(), followed_by(self.cell.as_bytes(), &[LAST]))
     }
 
     /// The cells of a scan, in ascending order.
@@ -193,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_is_due_under_its_entry_and_under_that_of_an_older_kvfront() {
+    fn a_tombstone_is_due_under_its_entry_and_under_that_of_an_early_release() {
         let (layout, key) = (Layout::new("n"), Key::data("k"));
         let state = blind_state(&Command::Delete { version: None, fence: None }, Ballot::ZERO, RequestId(1)).unwrap();
         assert_eq!(layout.due(&key, &state).unwrap(), "/n/old/00000000000000060000/dk");

@@ -5,12 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd::Cluster;
-use etcd::messages::{
-    Compare, Header, KeyValue, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseUnion, TxnRequest,
-};
+use etcd::messages::{Compare, Header, KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseUnion, TxnRequest};
 use register::paxos::proposer::Consistency;
 use register::{Key, State};
-use tokio::sync::OnceCell;
 
 use super::cells::{Cell, CellError, Cells, Swap};
 use super::group_commit::{Groups, Kind, Response, send_alone};
@@ -23,9 +20,7 @@ pub(super) struct Store {
     reads: Groups,
     swaps: Groups,
     /// `BACKENDS_GROUP_WRITES`
-    group_writes: Option<bool>,
-    /// Whether swaps are grouped. Decided at the first swap, or earlier if the operator has enabled it.
-    are_swaps_grouped: OnceCell<bool>,
+    group_writes: bool,
 }
 
 impl Store {
@@ -37,45 +32,9 @@ impl Store {
             reads: Groups::start(Arc::clone(&cluster), Kind::Reads),
             swaps: Groups::start(Arc::clone(&cluster), Kind::Swaps { marker }),
             group_writes: target.group_writes,
-            are_swaps_grouped: OnceCell::new(),
             cluster,
             layout,
         }
-    }
-
-    /// Marks the namespace if the operator has enabled grouping, so that the setting persists even if this kvfront never writes.
-    pub(super) async fn mark_if_requested(&self) {
-        if self.group_writes == Some(true)
-            && let Err(error) = self.is_grouping().await
-        {
-            tracing::debug!(%error, "cannot record BACKENDS_GROUP_WRITES in etcd; retrying at the next check");
-        }
-    }
-
-    async fn is_grouping(&self) -> Result<bool, etcd::Error> {
-        let decided = self.are_swaps_grouped.get_or_try_init(|| self.decide_grouping());
-        decided.await.copied()
-    }
-
-    /// Decides whether swaps share revisions, and marks the namespace if so. The watchers of older kvfronts see only the first change of
-    /// a revision, so a namespace that has cells and no mark needs the operator's consent.
-    async fn decide_grouping(&self) -> Result<bool, etcd::Error> {
-        if self.group_writes == Some(false) {
-            return Ok(false);
-        }
-        // Read in this order, because the mark is written before the first cell.
-        let may_mark = self.group_writes == Some(true) || self.first(1, self.layout.all_cells()).await?.kvs.is_empty();
-        let key = self.layout.grouped.clone();
-        if may_mark {
-            let value = Bytes::new();
-            return self.cluster.call(&PutRequest { key, value }).await.map(|_| true);
-        }
-        let mark = RangeRequest { key, ..RangeRequest::default() };
-        let is_marked = !self.cluster.call(&mark).await?.kvs.is_empty();
-        if !is_marked {
-            tracing::warn!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
-        }
-        Ok(is_marked)
     }
 
     /// The cluster's id and its present revision.
@@ -132,7 +91,7 @@ impl Cells for Store {
             success.extend(due.map(|due| RequestOp::put(due, Bytes::new())));
         }
         let request = RequestOp::nested(TxnRequest { compare, success, failure: vec![RequestOp::get(cell.clone())] });
-        let Response { header, body } = if self.is_grouping().await? {
+        let Response { header, body } = if self.group_writes {
             self.swaps.call(&cell, request).await?
         } else {
             send_alone(&self.cluster, &request).await?

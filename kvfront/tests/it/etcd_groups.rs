@@ -116,11 +116,9 @@ async fn a_full_quota_stops_groups_too() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
-async fn existing_data_gets_shared_revisions_only_once_the_operator_allows_them() {
+async fn writes_share_revisions_unless_that_is_switched_off() {
     let etcd = started(&[]);
     let is_grouped = async |flags: &[&str]| revisions(&put_all(&kvfront(&etcd, flags).await).await) < KEYS;
     assert!(!is_grouped(&["--backends-group-writes", "0"]).await);
-    assert!(!is_grouped(&[]).await, "an older kvfront may be watching");
-    kvfront(&etcd, &["--backends-group-writes", "1"]).await;
-    assert!(is_grouped(&[]).await, "the namespace remembers it without a write");
+    assert!(is_grouped(&[]).await, "also in a namespace that has data");
 }
