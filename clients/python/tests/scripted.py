@@ -52,13 +52,18 @@ class Server(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.steps = steps
-        self.fixed = {"/health": Reply({"status": "ok", "backends": 3, "rf": 2})}
+        self.fixed: dict[str, Reply] = {}
+        self.connections = 0
         self.requests: list[Request] = []
         self.stopped = threading.Event()
 
 
 class _Handler(BaseHTTPRequestHandler):
     server: Server
+
+    def setup(self) -> None:
+        super().setup()
+        self.server.connections += 1
 
     def respond(self) -> None:
         url, data = urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length", 0)))

@@ -261,8 +261,7 @@ async def sending(response: bytes) -> AsyncIterator[str]:
 
     async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer), contextlib.suppress(ConnectionError, EOFError):
-            while (await reader.readuntil(b"\r\n\r\n")).startswith(b"GET /health "):
-                writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+            await reader.readuntil(b"\r\n\r\n")
             for byte in response:
                 writer.write(bytes([byte]))
                 await writer.drain()

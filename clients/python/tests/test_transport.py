@@ -96,19 +96,17 @@ def test_an_id_that_the_key_has_forgotten_is_not_sent_again(reason: str) -> None
         KV(server.url).incr("k")
 
 
-def test_a_proxy_with_its_own_health_is_no_kvstore_but_its_successor_may_be(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kvstore_in_the_place_of_a_kvfront_is_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     # No retry fits into the timeout.
     monkeypatch.setattr("dronedispatch._transport.FIRST_PAUSE_SEC", 600)
-    with serving(WRITTEN) as server:
-        server.fixed = {"/health": Reply({"status": "ok"}), "/ready/voting": Reply({"detail": "no such path"}, 404)}
+    with serving(WRITTEN, Reply({}, 421, {"Dronedispatch-Service": "kvstore"})) as server:
         kv = KV(server.url)
         assert kv.incr("k") == 1
-        server.fixed["/ready/voting"] = Reply({"status": "not voting"}, 503)
         with pytest.raises(WrongServer):
             kv.incr("k")
         with pytest.raises(Unavailable, match="is a kvstore"):
             kv.put("k", 1)
-    assert len(server.requests) == 1
+    assert [request.headers["Dronedispatch-For"] for request in server.requests] == ["kvfront"] * 3
 
 
 @pytest.mark.parametrize(("first", "connections"), [("kvfront", 1), ("kvstore", 2), (None, 2)])
@@ -118,23 +116,12 @@ def test_only_a_kvfront_keeps_its_connection(
     monkeypatch.setattr("scripted._Handler.protocol_version", "HTTP/1.1")
     monkeypatch.setattr("dronedispatch._addressee.DOUBTFUL_LIFETIME_SEC", 0)
     kvfront = Reply(WRITTEN.body, headers={"Dronedispatch-Service": "kvfront"})
-    with serving(kvfront, Reply({}, 421, {"Dronedispatch-Service": first} if first else {}), kvfront) as server:
-        server.fixed = {}
+    with serving(Reply({}, 421, {"Dronedispatch-Service": first} if first else {}), kvfront) as server:
         kv = KV(server.url)
         with pytest.raises(WrongServer if first == "kvstore" else Rejected):
             kv.put("k", 1)
         kv.put("k", 1)
-    marks = [request.headers["Dronedispatch-For"] for request in server.requests]
-    assert (marks.count("*"), marks.count("kvfront")) == (connections, 2)
-
-
-@pytest.mark.parametrize("failure", [HANG_UP, Reply(b"", 502)])
-def test_a_server_that_cannot_be_identified_gets_no_increment(failure: Reply) -> None:
-    with serving(WRITTEN) as server:
-        server.fixed["/health"] = failure
-        with pytest.raises(Unavailable):
-            KV(server.url, timeout=SHORT_SEC).incr("k")
-    assert server.requests == []
+    assert (server.connections, len(server.requests)) == (connections, 2)
 
 
 def test_a_response_is_read_while_it_arrives_fast_enough(monkeypatch: pytest.MonkeyPatch) -> None:

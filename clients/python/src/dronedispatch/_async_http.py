@@ -41,44 +41,16 @@ class Connection:
         self._transport = transport
         self.reader = reader
         self._opened_at = time.monotonic()
-        self._peer_ip: str | None = (transport.get_extra_info("peername") or [None])[0]
 
     @classmethod
     async def open(cls, request: Outgoing, tls: Tls | None) -> Self:
-        """A new connection that has passed the request's check."""
-        connection = await cls._connect(request, tls)
-
-        async def probe(sent: Outgoing) -> tuple[int, HTTPHeaderDict, bytes]:
-            nonlocal connection
-            now, body = asyncio.get_running_loop().time, b""
-            deadline = now() + sent.timeout
-            raw = await connection.send(sent, deadline, lambda _: None)
-            while len(body) < CHUNK_BYTES and (chunk := await raw.read(deadline - now())):
-                body += chunk
-            raw.close()
-            if not connection.is_reusable:
-                connection.close()
-                # A second lookup could lead to another peer than the one that was probed.
-                connection = await cls._connect(sent, tls, connection._peer_ip)
-            return raw.status, raw.headers, body
-
-        try:
-            if request.check:
-                await request.check(probe)
-        except BaseException:
-            connection.close()
-            raise
-        return connection
-
-    @classmethod
-    async def _connect(cls, request: Outgoing, tls: Tls | None, ip: str | None = None) -> Self:
         address, reader = request.address, asyncio.StreamReader(MAX_LINE_BYTES)
         context = tls.context() if tls and address.scheme == "https" else None
         try:
             async with asyncio.timeout(request.connect_timeout):
                 transport, _ = await asyncio.get_running_loop().create_connection(
                     lambda: _Protocol(reader),
-                    ip or address.host,
+                    address.host,
                     address.port,
                     ssl=context,
                     server_hostname=address.host if context else None,

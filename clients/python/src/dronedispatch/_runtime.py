@@ -42,12 +42,6 @@ class Outgoing:
     timeout: float
     connect_timeout: float
     addressee: Addressee
-    # Runs on a new connection before the request. If it raises an error, the connection is closed.
-    check: "Callable[[Probe], Awaitable[None]] | None" = None
-
-
-# Sends a request over the connection that is being checked. Returns status, headers and the body's first `CHUNK_BYTES`.
-Probe = Callable[[Outgoing], Awaitable[tuple[int, HTTPHeaderDict, bytes]]]
 
 
 class Incoming(Protocol):

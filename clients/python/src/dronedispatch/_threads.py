@@ -1,23 +1,19 @@
 """The runtime of the synchronous clients: urllib3 and threads. Its coroutines block, and never suspend."""
 
 import contextlib
-import http.client
 import os
-import socket
 import ssl
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextvars import ContextVar
 from typing import Any, TypeVar, cast
-from urllib.parse import quote
 
-from urllib3 import BaseHTTPResponse, HTTPConnectionPool, HTTPHeaderDict, HTTPSConnectionPool, Timeout
+from urllib3 import BaseHTTPResponse, HTTPConnectionPool, HTTPSConnectionPool, Timeout
 from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError
-from urllib3.util.connection import create_connection
 
-from ._runtime import CHUNK_BYTES, TARGET_CHARS, Flag, Incoming, NetworkError, NotConnected, Outgoing
+from ._runtime import CHUNK_BYTES, Flag, Incoming, NetworkError, NotConnected, Outgoing
 from ._settings import Address
 from ._tls import Tls
 
@@ -27,7 +23,7 @@ T = TypeVar("T")
 MAX_IDLE_CONNECTIONS = 32
 
 # urllib3 makes connections inside `urlopen`, and passes nothing of the request to them.
-_sending: ContextVar[tuple[Outgoing, Tls | None]] = ContextVar("sending")
+_sending_tls: ContextVar[Tls | None] = ContextVar("sending_tls")
 
 
 def complete(work: Awaitable[T]) -> T:
@@ -56,7 +52,7 @@ class Threads:
     async def send(self, request: Outgoing) -> Incoming:
         # urllib3 applies the connect timeout to sending too.
         connect = request.timeout if len(request.body or b"") > CHUNK_BYTES else request.connect_timeout
-        sending = _sending.set((request, self._tls))
+        sending = _sending_tls.set(self._tls)
         try:
             raw = self._pool(request.address).urlopen(
                 request.method,
@@ -71,7 +67,7 @@ class Threads:
         except (HTTPError, OSError) as error:
             raise NetworkError from error
         finally:
-            _sending.reset(sending)
+            _sending_tls.reset(sending)
         if isinstance(connection := raw.connection, _Connection):
             age = time.monotonic() - connection.opened_at
             connection.is_retired = not request.addressee.keeps_connection(raw.status, raw.headers, age)
@@ -127,47 +123,15 @@ class _Connection(HTTPConnection):
         return not self.is_retired and super().is_connected
 
     def connect(self) -> None:
-        request, tls = _sending.get()
+        tls = _sending_tls.get()
         self.ssl_context = tls.context() if tls else None
         self.opened_at, self.is_retired = time.monotonic(), False
-        self._peer_ip: str | None = None
-        self._open()
-        if request.check:
-            complete(request.check(self._probe))
-
-    def _open(self) -> None:
         try:
             super().connect()
         except (OSError, HTTPError) as error:
             raise NotConnected from error
         # After `Connection: close`, http.client clears `sock` although the body is still read from it.
         self.response_sock = self.sock
-
-    def _new_conn(self) -> socket.socket:
-        if self._peer_ip:
-            # A second lookup could lead to another peer than the one that was probed.
-            return create_connection((self._peer_ip, self.port), self.timeout, socket_options=self.socket_options)
-        sock = super()._new_conn()
-        self._peer_ip = sock.getpeername()[0]
-        return sock
-
-    async def _probe(self, request: Outgoing) -> tuple[int, HTTPHeaderDict, bytes]:
-        # This object is in the middle of its own request, so another one borrows the socket.
-        borrower = http.client.HTTPConnection(self.host, self.port)
-        borrower.sock, borrower.default_port = self.sock, self.default_port
-        try:
-            self.sock.settimeout(request.timeout)
-            borrower.request(request.method, quote(request.target, safe=TARGET_CHARS), headers=request.headers)
-            with borrower.getresponse() as response:
-                body = response.read(CHUNK_BYTES)
-        except (OSError, http.client.HTTPException) as error:
-            raise NetworkError from error
-        if borrower.sock and len(body) < CHUNK_BYTES and self.is_connected:
-            self.sock.settimeout(self.timeout)
-        else:
-            borrower.close()
-            self._open()
-        return response.status, HTTPHeaderDict(response.getheaders()), body
 
 
 class _TlsConnection(_Connection, HTTPSConnection):

@@ -10,17 +10,16 @@ import random
 import ssl
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
 from http import HTTPStatus
 from http.client import IncompleteRead
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
-from ._addressee import FOR_HEADER, bare_status, is_kvstore
+from ._addressee import FOR_HEADER
 from ._request_id import RequestIds
 from ._response import Response, printable, warn
-from ._runtime import Flag, Incoming, NetworkError, NotConnected, Outgoing, Probe, Runtime
+from ._runtime import Flag, Incoming, NetworkError, NotConnected, Outgoing, Runtime
 from ._servers import Servers
 from ._settings import Address
 from ._sse import EventStream
@@ -277,22 +276,6 @@ class Transport:
                 raise call.unknown or Unavailable(message, retry_after or None)
             await self.runtime.sleep(pause)
 
-    async def _reject_kvstore(self, call: _Call, request: Outgoing, deadline: float, probe: Probe) -> None:
-        async def get(path: str) -> Response:
-            target, headers = request.address.path + path, {FOR_HEADER: "*"}
-            limit = min(_time_until(deadline), self.attempt_timeout)
-            sent = replace(request, method="GET", target=target, headers=headers, body=None, timeout=limit)
-            response = Response(call.what, False, *await probe(sent))
-            if response.status in _BUSY and bare_status(response) is None:
-                raise replace(_failure(response), may_have_effect=False)
-            return response
-
-        try:
-            if await is_kvstore(get):
-                raise self._wrong_peer(request.address, "kvstore")
-        except NetworkError as error:
-            raise replace(_broken(call, request.address, error), may_have_effect=False) from None
-
     def _wrong_peer(self, address: Address, service: str) -> _Failure:
         expected = " or ".join(self.servers.addressee.services)
         message = f"urls: got {address}, which is a {printable(service)}; expected a {expected}"
@@ -333,8 +316,6 @@ class Transport:
         target, addressee = address.path + call.target, self.servers.addressee
         headers[FOR_HEADER] = ",".join(addressee.services)
         request = Outgoing(address, call.method, target, headers, call.body, limit, connect, addressee)
-        if addressee.needs_probe:
-            request = replace(request, check=partial(self._reject_kvstore, call, request, time.monotonic() + limit))
         try:
             raw = await self.runtime.send(request)
         except NetworkError as error:

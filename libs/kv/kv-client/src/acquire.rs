@@ -32,7 +32,7 @@ pub enum Acquisition {
     Held(Holder),
 }
 
-/// The holder of a requested lock. A kvfront of an earlier release reports only `expires_in`.
+/// The holder of a requested lock.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Holder {
     /// The holder's owner, if it gave one.
@@ -57,7 +57,7 @@ impl Kv {
         })
     }
 
-    /// Requests a lock. [`Acquisition::Held`] can come before `wait` is over, after a retry or from a kvfront that cannot wait, so a caller
+    /// Requests a lock. [`Acquisition::Held`] can come before `wait` is over, for example after a retry, so a caller
     /// that tries again must pace itself.
     ///
     /// # Errors

@@ -1,13 +1,13 @@
-//! Distinguishes a kvfront from a kvstore, also in earlier releases.
+//! Checks that a URL leads to a kvfront of the right cluster.
 //!
-//! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores a request's addressee.
-//! Its response to a write would reveal it too late, so each new connection is probed first. The probe also shows another
-//! installation's kvfront at an old address.
+//! A kvstore has the same routes, but rejects a request that is meant for a kvfront. Another installation's kvfront at an old address
+//! would serve it, so each new connection is probed first.
 
 use std::io;
 use std::sync::Arc;
 
-use http_client::addressee::SERVICE_HEADER;
+use http_client::addressee::{ANY, FOR_HEADER, SERVICE_HEADER};
+use http_client::header::HeaderMap;
 use http_client::identity::confirm_connection;
 use http_client::{Client, ConnectionCheck, Credentials, Error, NewConnection, Options, Pending, StatusCode, Url};
 use kv_api::KEY_NOT_FOUND;
@@ -41,19 +41,10 @@ struct NoKvstore {
 impl ConnectionCheck for NoKvstore {
     fn check<'a>(&'a self, connection: &'a mut NewConnection<'_>) -> Pending<'a, ()> {
         Box::pin(async move {
-            let json = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
             let base = self.bases.iter().find(|base| base.authority() == connection.authority());
             let prefix = base.map_or("", |base| base.path().trim_end_matches('/'));
             let health = connection.get(&format!("{prefix}/health")).await?;
-            let is_kvstore = match health.headers().get(SERVICE_HEADER) {
-                Some(service) => service == KVSTORE,
-                None if may_be_kvstore(health.status(), &json(health.body())) => {
-                    let voting = connection.get(&format!("{prefix}/ready/voting")).await?;
-                    is_voting_report(voting.status(), &json(voting.body()))
-                }
-                None => false,
-            };
-            if is_kvstore {
+            if is_kvstore(health.headers()) {
                 return Err(io::Error::other(Error::wrong_peer(KVSTORE, KVFRONT)));
             }
             confirm_connection(connection, health.headers()).await
@@ -61,14 +52,8 @@ impl ConnectionCheck for NoKvstore {
     }
 }
 
-/// Classifies a response to `/health`: only a kvfront reports `rf`.
-fn may_be_kvstore(status: StatusCode, health: &Value) -> bool {
-    status.is_success() && health["status"].is_string() && health["rf"].is_null()
-}
-
-/// Classifies a response to `/ready/voting`, which only a kvstore has.
-fn is_voting_report(status: StatusCode, body: &Value) -> bool {
-    matches!(status, StatusCode::OK | StatusCode::SERVICE_UNAVAILABLE) && body["status"].is_string()
+fn is_kvstore(response: &HeaderMap) -> bool {
+    response.get(SERVICE_HEADER).is_some_and(|service| service == KVSTORE)
 }
 
 /// The kind of server at a URL, unless it is certainly wrong.
@@ -88,21 +73,15 @@ pub enum Probe {
 /// [`KvError::Invalid`] if the URL is certainly not a kvfront's.
 pub async fn probe(client: &Client, url: &str) -> Result<Probe, KvError> {
     let wrong = |reason: &str| KvError::invalid(format!("KV URL {url:?}: {reason}; the URL of a kvfront is expected"));
-    let (status, health) = match get(client, format!("{url}/health")).await {
+    let (status, headers, health) = match get_health(client, url).await {
         Ok(response) => response,
         Err(error) => return Ok(Probe::Silent(error)),
     };
     if health["detail"] == KEY_NOT_FOUND {
         return Err(wrong("its path leads to a key, so leave out /kv"));
     }
-    if may_be_kvstore(status, &health) {
-        match get(client, format!("{url}/ready/voting")).await {
-            Ok((status, body)) if is_voting_report(status, &body) => {
-                return Err(wrong("it is a kvstore, which holds one replica and whose locks exclude nobody"));
-            }
-            Ok((status, _)) => return Ok(Probe::of(status)),
-            Err(error) => return Ok(Probe::Silent(error)),
-        }
+    if is_kvstore(&headers) {
+        return Err(wrong("it is a kvstore, which holds one replica and whose locks exclude nobody"));
     }
     Ok(Probe::of(status))
 }
@@ -113,10 +92,11 @@ impl Probe {
     }
 }
 
-/// The status and the body, which is null unless it is JSON.
-async fn get(client: &Client, url: String) -> Result<(StatusCode, Value), Error> {
-    let response = client.get(url).send().await?;
-    let status = response.status();
+/// The body is null unless it is JSON.
+async fn get_health(client: &Client, url: &str) -> Result<(StatusCode, HeaderMap, Value), Error> {
+    // A server names itself only if the request names an addressee.
+    let response = client.get(format!("{url}/health")).header(FOR_HEADER, ANY).send().await?;
+    let (status, headers) = (response.status(), response.headers().clone());
     let body = response.beginning(BODY_MAX_BYTES).await?;
-    Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
+    Ok((status, headers, serde_json::from_slice(&body).unwrap_or_default()))
 }

@@ -442,7 +442,7 @@ pub(crate) fn call_name(method: &Method, path: &str) -> String {
     format!("{method} {}", without_query(path))
 }
 
-/// The error for a route that the server lacks, such as a kvfront of an earlier release.
+/// The error for a route that the server lacks, such as one behind a proxy that does not pass it.
 pub(crate) fn missing_route(what: &str) -> KvError {
     KvError::Rejected { status: 404, detail: unknown_route(what) }
 }

@@ -127,7 +127,7 @@ impl FakeKv {
         self.inner.lock().silent_nodes = nodes;
     }
 
-    /// Makes the server ignore `wait_sec`, like a kvfront of an earlier release.
+    /// Makes the server ignore `wait_sec`, so that every wait ends early.
     pub fn ignore_wait(&self) {
         self.inner.lock().ignores_wait = true;
     }

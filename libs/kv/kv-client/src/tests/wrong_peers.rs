@@ -1,4 +1,4 @@
-//! A server of an earlier release, which ignores a request's addressee, turns from a kvfront into a kvstore.
+//! The server at a URL turns from a kvfront into a kvstore.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
@@ -15,15 +15,15 @@ async fn each_new_connection_is_probed_before_its_first_request() {
         let state = Arc::new((AtomicBool::new(false), AtomicUsize::new(0)));
         let ((is_kvstore, requests), server) = (&*state, Arc::clone(&state));
         let respond = async move |uri: Uri| {
-            let (connection, body) = match uri.path() {
-                "/v1/health" | "/v1/ready/voting" if server.0.load(SeqCst) => (after_probe, r#"{"status":"ok"}"#),
-                "/v1/health" => (after_probe, r#"{"status":"ok","rf":2}"#),
+            let (connection, service) = match uri.path() {
+                "/v1/health" if server.0.load(SeqCst) => (after_probe, "kvstore"),
+                "/v1/health" => (after_probe, "kvfront"),
                 _ => {
                     server.1.fetch_add(1, SeqCst);
-                    ("close", "{}")
+                    ("close", "kvfront")
                 }
             };
-            ([("connection", connection)], body)
+            ([("connection", connection), ("dronedispatch-service", service)], "{}")
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let options = Options {

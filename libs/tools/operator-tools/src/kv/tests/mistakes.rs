@@ -1,6 +1,6 @@
 //! Wrong URLs, kvfronts that hang, and mistyped commands.
 
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use axum::{Json, Router};
 use clap::Parser as _;
@@ -22,12 +22,15 @@ async fn a_paused_kvfront_is_passed_over() {
 async fn a_kvstore_is_rejected_before_anything_is_written() {
     let ok = || async { Json(json!({"status": "ok"})) };
     let grant = || async { Json(json!({"ok": true, "token": "t", "fence": 1})) };
-    let proxy = Router::new().route("/health", get(ok)).route("/lock/{*rest}", axum::routing::post(grant));
-    let kvstore = serve(proxy.clone().route("/ready/voting", get(ok))).await;
+    let named = async |headers: HeaderMap| {
+        (headers.contains_key("dronedispatch-for").then_some([("dronedispatch-service", "kvstore")]), "{}")
+    };
+    let locks = Router::new().route("/lock/{*rest}", axum::routing::post(grant));
+    let kvstore = serve(locks.clone().route("/health", get(named))).await;
     let lock = ["lock", "job", "--", "true"];
     assert_eq!(kv(&kvstore, &lock).await, 2);
     // A proxy that has a `/health` of its own is no kvstore.
-    assert_eq!(kv(&serve(proxy).await, &lock).await, 0);
+    assert_eq!(kv(&serve(locks.route("/health", get(ok))).await, &lock).await, 0);
 }
 
 #[tokio::test]
