@@ -94,11 +94,7 @@ impl ClockCheck {
         let mut responses: FuturesUnordered<_> = nodes.map(|node| transport.read_clock(node)).collect();
         let mut missing = responses.len() / 2 + 1;
         while let Some(response) = responses.next().await {
-            missing -= usize::from(match response {
-                Ok(time) => time.fault.is_none(),
-                // The oldest nodes do not support this request. They still reject a clock that is ahead.
-                Err(error) => error == RingCallError::Unsupported,
-            });
+            missing -= usize::from(response.is_ok_and(|time| time.fault.is_none()));
             if missing == 0 {
                 clocks.confirm(requested_at);
                 return transport.announce_confirmed_clock();
@@ -179,5 +175,53 @@ impl ClockCheck {
             return Err(SetAsideError::Damaged(name));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+    use register::message::RingReply;
+    use service::{Shutdown, Tasks};
+
+    use super::*;
+    use crate::background::hinted_handoff::tests::coordinator_of;
+
+    /// Whether three servers with this response to a ring call confirm the time.
+    async fn is_confirmed_by(status: StatusCode, has_report: bool) -> bool {
+        let respond = move || async move {
+            let wall_clock_ms = service::clock::system_clock()();
+            let reply = RingReply {
+                clock: register::HlcTime::from_unix_ms(wall_clock_ms),
+                rejected: None,
+                status: register::membership::NodeStatus::default(),
+                document: None,
+                records: 0,
+                stale_partitions: 0,
+                has_proposal: false,
+            };
+            let report = serde_json::to_string(&kv_api::NodeReport { wall_clock_ms, ..Default::default() }).unwrap();
+            (status, has_report.then_some([("kv-report", report)]), postcard::to_vec(&reply).unwrap())
+        };
+        let mut nodes = Vec::new();
+        for _ in 0..3 {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            nodes.push(listener.local_addr().unwrap());
+            let router = axum::Router::new().route("/internal/ring", axum::routing::post(respond));
+            tokio::spawn(axum::serve(listener, router).into_future());
+        }
+        let coordinator = coordinator_of(&nodes, 0).await;
+        coordinator.clocks.require_confirmation();
+        let beat = Tasks::new(Shutdown::new()).check("clock", Duration::from_secs(60));
+        ClockCheck::new(Arc::clone(&coordinator), beat).confirm().await;
+        coordinator.clocks.is_confirmed()
+    }
+
+    #[tokio::test]
+    async fn only_a_node_with_a_report_confirms_the_time() {
+        test_support::idle_clock::start();
+        assert!(is_confirmed_by(StatusCode::OK, true).await);
+        assert!(!is_confirmed_by(StatusCode::OK, false).await);
+        assert!(!is_confirmed_by(StatusCode::NOT_FOUND, false).await);
     }
 }

@@ -117,7 +117,6 @@ impl Discovery {
         let (transport, own) = (&self.coordinator.transport, self.coordinator.transport.own_cluster());
         let reached = responses.iter().map(|response| match response {
             Response::IdentityReport(report) => Reached::Node(report),
-            Response::Failed(RingCallError::Unsupported) => Reached::OldRelease,
             _ => Reached::Nobody,
         });
         let survey = identify(self.coordinator.ring.document(), &reached.collect::<Vec<_>>(), &own.known());
@@ -130,18 +129,11 @@ impl Discovery {
             _ => None,
         });
         let members: Vec<_> = members.collect();
-        // The oldest nodes report no status here, so the membership worker decides alone.
-        let has_old_node =
-            responses.iter().any(|response| matches!(response, Response::Failed(RingCallError::Unsupported)));
-        let may_name = |report: &IdentityReport| {
-            has_old_node || may_set_up(&report.status, knows_cluster, members.iter().copied())
-        };
+        let may_name = |report: &IdentityReport| may_set_up(&report.status, knows_cluster, members.iter().copied());
         let mut assignments = Vec::new();
         for (node, verdict) in survey.verdicts.into_iter().enumerate() {
             match (verdict, &responses[node]) {
-                // Any server may respond with 404. Requests keep naming the node, in case another one gets the address next.
-                (Verdict::Use(None), Response::Failed(_)) if transport.state(node).is_identified() => {}
-                (Verdict::Use(identity), _) => transport.grant(node, identity.as_ref()),
+                (Verdict::Use(identity), _) => transport.grant(node, &identity),
                 // It gets neither the cluster's id nor its ring, so a restarted kvfront finds it new.
                 (Verdict::Assign(_), Response::IdentityReport(report)) if !may_name(report) => {
                     if is_complete {
@@ -156,6 +148,10 @@ impl Discovery {
                 }
                 (Verdict::Reject(mismatch), _) => self.reject(node, &mismatch.to_string()),
                 (Verdict::Silent, Response::Foreign(foreign)) => self.reject(node, &foreign.to_string()),
+                // Unlike a failed request, this ends an earlier grant.
+                (Verdict::Silent, Response::Failed(error @ RingCallError::NoReport)) => {
+                    self.reject(node, &error.to_string())
+                }
                 (Verdict::Silent, Response::Failed(error)) => transport.record_unreachable(node, error),
                 (Verdict::Silent, _) => {}
             }
@@ -178,7 +174,7 @@ impl Discovery {
         }
         // Together, so that a new cluster begins with all its nodes.
         for (node, identity) in assigned {
-            transport.grant(node, Some(&identity));
+            transport.grant(node, &identity);
         }
     }
 

@@ -3,7 +3,7 @@
 //! Each node is long-polled for expired keys. It gives a key to one kvfront at a time, and again later if the value is still there. So
 //! several kvfronts share the work, and a kvfront need not remember what failed. [`register::expiry`] has the messages.
 //!
-//! The values on a node of an older release are left to the other nodes and to [`super::tombstone_gc`].
+//! The values on a node whose poll fails are left to the other nodes and to [`super::tombstone_gc`].
 
 use std::sync::Arc;
 use std::time::Duration;

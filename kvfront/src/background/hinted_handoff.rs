@@ -156,7 +156,7 @@ impl HintedHandoff {
         // A commit moves its value about five times, so a group that suits handoffs would fill the link with them.
         let (mut pace, mut settle_pace) = (RepairPace::default(), RepairPace::default());
         backlog.begin_pass(&coordinator.transport, node);
-        // An older node does not count its hints. Until the end of its list the last count stands, unless that is too low.
+        // A proxy may drop the number of hints. Then until the end of the list the last count stands, unless that is too low.
         let publish = |counted: usize, is_complete: bool| {
             self.waiting.update(|waiting| {
                 let hints = counted.max(waiting[node].filter(|_| !is_complete).unwrap_or(0));

@@ -191,12 +191,8 @@ async fn send_in_order(
         match coordinator.transport.call_amended(node, request.clone(), amendment).await {
             Ok(response) => {
                 match &request {
-                    NodeRequest::Admit { incarnation, .. } if response.done && amendment.is_some() => {
-                        // A voter of an older release ignores the amendment, and gets it in every round.
-                        let has_changed = !is_voting || response.status.incarnation != *incarnation;
-                        if has_changed {
-                            tracing::warn!(node = %backend, "the node's disk is an old copy, and no other node has its keys: later writes are lost");
-                        }
+                    NodeRequest::Admit { .. } if response.done && amendment.is_some() => {
+                        tracing::warn!(node = %backend, "the node's disk is an old copy, and no other node has its keys: later writes are lost");
                     }
                     NodeRequest::Admit { .. } if response.done => {
                         tracing::info!(node = %backend, "node admitted: it votes")

@@ -3,9 +3,9 @@
 //! 1. Wait until our clock has passed the node's new *floor*, which replaces its lost promises, so that our commits lie above it.
 //!    This comes first, because a floor in the future would stop the other nodes from accepting new keys.
 //! 2. All other nodes raise their floors to it: no proposal that relied on the lost disk's replies can be chosen any more.
-//! 3. Keys at rest are [copied](copy), and all others [committed again](pass). So is every key during a ring change, beside a node of an
-//!    older release, or beside another that is being filled. Such nodes are left out, as long as the ring tolerates the loss of all these
-//!    disks. If damaged records leave a key without a quorum, the node abstains for it.
+//! 3. Keys at rest are [copied](copy), and all others [committed again](pass). So is every key during a ring change, or beside another
+//!    node that is being filled. Such nodes are left out, as long as the ring tolerates the loss of all these disks.
+//!    If damaged records leave a key without a quorum, the node abstains for it.
 //! 4. The others record the node's new incarnation, then it votes.
 //!
 //! "The others" are the nodes of the settled ring, which hold all that is chosen. Those of the node's own availability zone are left out
@@ -183,7 +183,7 @@ impl RefillWorker {
             others: &others,
         };
         let mut prefixes = Vec::new();
-        if !pass.may_copy().await? {
+        if !pass.may_copy() {
             // The floors rise before any key is listed. Otherwise a delayed accept could create a key behind the listing, form a quorum
             // with a vote of the lost disk, and be missing on the refilled node.
             pass.raise_floors().await?;

@@ -62,7 +62,6 @@ async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, NoSt
         for (backend, result) in backends.iter().zip(results) {
             responses.push(match result {
                 Ok(reply) => SeedResponse::Reply(Box::new(reply)),
-                Err(RingCallError::Unsupported) => SeedResponse::Absent,
                 Err(error) => {
                     failures.push((backend.clone(), error));
                     if is_late { SeedResponse::Absent } else { SeedResponse::Silent }

@@ -286,17 +286,6 @@ impl<'a> Driver<'a> {
                     let failed = Event::Failed { round, rank, delivered: false, reason };
                     self.unsent.push_back(failed);
                 }
-                Action::Send { round, rank, .. }
-                    if running.operation.key().is_ring()
-                        && !self.transport.knows_documents(running.preference.nodes[rank]) =>
-                {
-                    self.unsent.push_back(Event::Failed {
-                        round,
-                        rank,
-                        delivered: false,
-                        reason: "the node has not confirmed that it supports ring documents".to_owned(),
-                    });
-                }
                 Action::Send { round, rank, request: Request::Accept { ballot, .. } }
                     if running.moved.is_none()
                         && self.transport.is_below_refill(running.preference.nodes[rank], ballot) =>

@@ -53,9 +53,6 @@ impl Members {
         let document = coordinator.ring.document();
         let mut seen = Vec::new();
         for (node, reply) in &self.0 {
-            if matches!(reply, Err(RingCallError::Unsupported)) {
-                return Err(reject_node(node, NodeProblem::OlderRelease));
-            }
             let reply = reply.as_ref().ok().filter(|reply| is_under(document, reply));
             seen.push(ObservedNode { name: Arc::clone(&node.name), status: reply.map(|reply| reply.status.clone()) });
         }
@@ -159,7 +156,7 @@ async fn query(coordinator: &Coordinator, node: &Backend, adopt_as: Option<&str>
 
 fn problem(coordinator: &Coordinator, error: RingCallError) -> NodeProblem {
     match error {
-        RingCallError::Unsupported => NodeProblem::NoKvstore,
+        RingCallError::NoReport => NodeProblem::Rejects(error.to_string()),
         RingCallError::Refused(reason) => NodeProblem::Rejects(reason),
         RingCallError::Failed(reason) if coordinator.transport.uses_tls() => NodeProblem::SilentOverTls(reason),
         RingCallError::Failed(reason) => NodeProblem::Silent(reason),

@@ -56,14 +56,8 @@ pub(crate) enum NodeProblem {
         "accepts requests without a key, and would serve its data to anyone; expected a kvstore with SECURE=1 and this cluster's secret"
     )]
     Open,
-    #[error(
-        "is not a kvstore of this release; expected the URL of a kvstore, not of a kvfront or another server. If it is an older kvstore, upgrade all nodes first"
-    )]
-    NoKvstore,
     #[error("cannot be used: {0}; expected a kvstore with this cluster's secret, certificates and time")]
     Rejects(String),
-    #[error("runs a release without ring changes; upgrade all nodes first")]
-    OlderRelease,
     #[error("is not empty: it has {0} record(s); expected a kvstore with an empty data folder")]
     NotEmpty(u64),
     #[error("belongs to another cluster; expected a kvstore with an empty data folder")]

@@ -38,7 +38,7 @@ pub(crate) use self::consistent_hashing::VNODES_PER_NODE;
 pub use self::newest::EmbeddedSettings;
 pub use self::newest::NewestRing;
 
-// Earlier releases reject a ring with zones only because it seems to have more copies than nodes.
+// The stored `rf` of a ring with zones must differ from that of any ring without them.
 const _: () = assert!(NODES_MAX <= ZONES_MARK && kv_api::MAX_RING_NODES <= ZONES_MARK);
 
 /// A kvfront is of use while more than this share of the keys has a quorum.

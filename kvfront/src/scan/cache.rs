@@ -42,8 +42,9 @@ pub(super) struct CachedRound {
 impl CachedRound {
     /// Keeps the pages, of which `records` is the decoded form.
     pub(super) fn new(pages: &[Option<ScanPage>], records: &[Option<Vec<ScanRecord<'_>>>]) -> Self {
-        let pages: Vec<_> =
-            (pages.iter().zip(records)).map(|(page, records)| page.as_ref()?.to_cached(records.as_ref()?)).collect();
+        let pages: Vec<_> = (pages.iter().zip(records))
+            .map(|(page, records)| Some(page.as_ref()?.to_cached(records.as_ref()?)))
+            .collect();
         Self { bytes: pages.iter().flatten().map(ScanPage::size_bytes).sum(), pages, merged: None }
     }
 
@@ -165,7 +166,7 @@ mod tests {
         assert_eq!(is_shared(confirmed.clone(), 1, confirmed.clone(), 9), None);
         assert_eq!(is_shared(confirmed.clone(), 0, None, 9), None);
         assert_eq!(is_shared(confirmed.clone(), 0, Some(sent.clone()), 9), None);
-        assert_eq!(is_shared(Some(sent), 0, None, 9), None, "an older node's page");
+        assert_eq!(is_shared(Some(sent), 0, None, 9), None);
     }
 
     #[test]

@@ -154,7 +154,7 @@ async fn complete_round(
             }
         }
         if earlier.is_empty() {
-            let to_cached = |page: &ScanPage| page.to_cached(&page.records(range.reverse).ok()?);
+            let to_cached = |page: &ScanPage| Some(page.to_cached(&page.records(range.reverse).ok()?));
             cached = pages.iter().map(|page| page.as_ref().and_then(to_cached)).collect();
             earlier = pages;
         }

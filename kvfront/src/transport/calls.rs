@@ -24,7 +24,6 @@ use super::connection::encode;
 use super::error::NodeError;
 use super::link::Timeouts;
 use super::node::Node;
-use super::older_nodes::STATUS_QUERY;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request, postcard_response};
 use super::route::Route;
@@ -107,7 +106,7 @@ impl Transport {
         Ok(self.request_page(node, list, limit, Some(LIST_DAMAGED)).await?.reply)
     }
 
-    /// A page of a node's hints, and the number of all of them, unless the node is of an older release.
+    /// A page of a node's hints, and the number of all of them, unless a proxy has dropped that header.
     pub(crate) async fn hint_page(
         &self,
         node: usize,
@@ -184,7 +183,7 @@ impl Transport {
     /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
     pub(crate) async fn poll_status(&self, node: usize) -> Result<(NodeStatus, bool), CallError> {
         let requested_at = Instant::now();
-        let response = self.nodes[node].call_writer(self.ring.epoch(), Some(STATUS_QUERY), NodeRequest::Status);
+        let response = self.nodes[node].call_writer(self.ring.epoch(), None, NodeRequest::Status);
         let (NodeEnvelopeReply { clock, status, .. }, report) = response.await.map_err(CallError::of(node))?;
         if !report.is_all_clear || status.epoch != Some(self.ring.epoch()) || self.needs_ring_push(node) {
             return Ok((status, false));

@@ -64,7 +64,7 @@ pub(crate) struct SentAt {
 #[derive(Debug)]
 pub(crate) struct Polled {
     pub(crate) reply: ChangesReply,
-    /// `None` from a node of an earlier release.
+    /// `None` if a proxy has dropped the header.
     pub(crate) run: Option<FeedRun>,
     /// The node has older files than those that the request refers to. The reply then counts as `lost`.
     pub(crate) is_restored: bool,

@@ -28,8 +28,7 @@ impl Transport {
         if !is_identified {
             node.endpoint.disconnect();
         }
-        let hybrid_ms = reply.clock.unix_ms();
-        let wall_ms = report.wall_clock_ms.unwrap_or(hybrid_ms);
+        let (hybrid_ms, wall_ms) = (reply.clock.unix_ms(), report.wall_clock_ms);
         // The node has read its clock at some time during the round trip.
         let own_ms = wall_ms.max(sent_ms).min(self.clocks.wall_unix_ms());
         let fault = if wall_ms.abs_diff(own_ms) > max_skew_ms {

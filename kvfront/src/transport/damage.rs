@@ -39,11 +39,8 @@ impl Transport {
         if !self.has_only_copies(node) {
             return Ok(());
         }
-        match self.request_damage(node, None, None, 1).await {
-            Ok(reply) if reply.status.salvaged => Err(NodeError::SalvagedOnlyCopies),
-            Err(error) if !error.is_unsupported() || self.nodes[node].state().damage.salvaged => Err(error.into()),
-            _ => Ok(()),
-        }
+        let reply = self.request_damage(node, None, None, 1).await?;
+        if reply.status.salvaged { Err(NodeError::SalvagedOnlyCopies) } else { Ok(()) }
     }
 
     /// Why a node's refill waits for an operator, and the remedy, by the nodes' last reports.

@@ -13,7 +13,7 @@
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
 //! - `view`: a node's lifecycle, and what it may be used for. `state`: the state machine behind that view. `contact_log`: its log.
 //! - `link`: a node's measured speed and its timeouts. `congestion` and `downlink`: full links.
-//! - `report`: a node's description of itself. `older_nodes`: all that is done for nodes of older releases.
+//! - `report`: a node's description of itself.
 //! - `identity`: checks that a URL leads to the right node.
 //! - `node`: the queues and limits of each node. `pool`: its tasks. `rejection`: a node's error responses.
 //! - `post_error`: the failure of one request. `error`: a failure as the callers see it.
@@ -34,7 +34,6 @@ pub(crate) mod expired;
 mod identity;
 mod link;
 mod node;
-mod older_nodes;
 mod pool;
 mod post_error;
 mod refill;
@@ -218,7 +217,7 @@ impl Transport {
         self.pool.own.probe(backend, self.ring.epoch(), adoption).await
     }
 
-    /// A node's last response to a ring call, under whichever document. `None` before the first, and after a 404.
+    /// A node's last response to a ring call, under whichever document. `None` before the first.
     #[must_use]
     pub(crate) fn ring_report(&self, node: usize) -> Option<RingReport> {
         self.nodes[node].state().ring_report.clone()
@@ -315,7 +314,7 @@ impl Transport {
         self.pool.updates.subscribe()
     }
 
-    /// Whether this ring is settled, and at the last status poll every node voted and was [all clear](kv_api::AllClear).
+    /// Whether this ring is settled, and at the last status poll every node voted and was [all clear](kv_api::NodeReport::is_all_clear).
     pub(crate) fn all_clear(&self) -> watch::Receiver<bool> {
         self.all_clear.subscribe()
     }

@@ -106,7 +106,7 @@ impl Node {
     ) -> Self {
         let endpoint = own.endpoint(backend);
         if !own.identifies_nodes() {
-            endpoint.apply(Event::Identified(IdentityState::Granted(None)));
+            endpoint.apply(Event::Identified(IdentityState::Trusted));
         }
         Self {
             endpoint,

@@ -12,6 +12,10 @@ use super::rejection::ErrorResponse;
 /// A message from a node cannot be decoded.
 pub(super) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
+/// Why a node that sends no [report](kv_api::NodeReport) is not used.
+pub(super) const NO_REPORT: &str = "the response lacks the header kv-report: the kvstore is of release 0.1.2 or older, or a proxy drops \
+    the header; see docs/operations/upgrading.md";
+
 /// The failure of a request. A rejection `is_final` if it [holds for every copy](register::duplicates) of the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PostError {
@@ -34,6 +38,9 @@ pub(crate) enum PostError {
     Status { response: ErrorResponse, is_final: bool },
     #[error("cannot decode the response: {0}")]
     Undecodable(String),
+    /// The response lacks the node's report.
+    #[error("{NO_REPORT}")]
+    NoReport,
     /// The response has a clock that is too far ahead.
     #[error(transparent)]
     Skew(#[from] SkewError),
@@ -68,7 +75,12 @@ impl PostError {
             Self::Status { response, .. } => Self::Status { response, is_final },
             Self::Outdated { .. } => Self::Outdated { is_final },
             Self::RolledBack { .. } => Self::RolledBack { is_sent: true },
-            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => self,
+            Self::Sent(_)
+            | Self::TimedOut(_)
+            | Self::TooLarge { .. }
+            | Self::Undecodable(_)
+            | Self::NoReport
+            | Self::Skew(_) => self,
         }
     }
 
@@ -78,7 +90,12 @@ impl PostError {
             Self::Unsent(_) => false,
             Self::RolledBack { is_sent } => *is_sent,
             Self::Rejected { is_final, .. } | Self::Status { is_final, .. } | Self::Outdated { is_final } => !*is_final,
-            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => true,
+            Self::Sent(_)
+            | Self::TimedOut(_)
+            | Self::TooLarge { .. }
+            | Self::Undecodable(_)
+            | Self::NoReport
+            | Self::Skew(_) => true,
         }
     }
 

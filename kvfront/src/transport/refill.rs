@@ -32,10 +32,6 @@ impl<T: DeserializeOwned> NodeResponse for (HlcTime, T) {
 impl Transport {
     /// Sends a step, whose documentation names the type of its result.
     pub(crate) async fn refill_step<T: DeserializeOwned>(&self, node: usize, step: Step) -> Result<T, NodeError> {
-        Ok(self.post_step(node, step).await?)
-    }
-
-    pub(super) async fn post_step<T: DeserializeOwned>(&self, node: usize, step: Step) -> Result<T, PostError> {
         let request = RefillRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),

@@ -44,8 +44,7 @@ impl ErrorResponse {
 
     /// How far our clock is ahead of the node's, if that is the cause.
     pub(super) fn sender_ahead_ms(&self) -> Option<i64> {
-        let ahead_ms = self.ahead_ms.or_else(|| self.lead_in_detail());
-        i64::try_from(ahead_ms?).ok()
+        i64::try_from(self.ahead_ms?).ok()
     }
 
     /// Whether the node has done nothing with this copy of the request.

@@ -10,15 +10,13 @@ use register::rollback::old_files::Files;
 use serde::de::DeserializeOwned;
 
 use super::node::Node;
-use super::older_nodes;
 use super::post_error::PostError;
 use super::request::NodeResponse;
 
 fn read_with_report<R: DeserializeOwned>(headers: &HeaderMap, body: &[u8]) -> Result<(R, NodeReport), PostError> {
-    let (reply, rest) = postcard::take_from_bytes(body)?;
-    let Some(json) = headers.get(NodeReport::HEADER) else {
-        return Ok((reply, older_nodes::report(headers, rest)?));
-    };
+    // The body comes first, so that a foreign server is not called an old kvstore. A node of 0.1.3 sends a body with its disk's report.
+    let (reply, _) = postcard::take_from_bytes(body)?;
+    let json = headers.get(NodeReport::HEADER).ok_or(PostError::NoReport)?;
     let invalid = |error| PostError::Undecodable(format!("{}: {error}", NodeReport::HEADER));
     Ok((reply, serde_json::from_slice(json.as_bytes()).map_err(invalid)?))
 }
@@ -33,7 +31,7 @@ impl NodeResponse for (NodeEnvelopeReply, NodeReport) {
     }
 
     fn compare_files(&self, node: &Node, at_send: &KnownCommits) {
-        node.compare_files(at_send, Files::of(&self.0.status, self.1.start_commit));
+        node.compare_files(at_send, Files::of(&self.0.status, Some(self.1.start_commit)));
     }
 }
 
@@ -61,21 +59,39 @@ impl NodeResponse for NodeReport {
 mod tests {
     use super::*;
 
-    fn read(json: &'static str) -> Result<NodeReport, PostError> {
+    fn read(json: &str) -> Result<NodeReport, PostError> {
+        let mut headers = HeaderMap::new();
+        headers.insert(NodeReport::HEADER, json.parse().unwrap());
+        NodeReport::read(&headers, Bytes::from_static(b"{}"))
+    }
+
+    #[test]
+    fn the_report_of_the_last_release_is_read_and_unknown_fields_are_ignored() {
+        let released = r#""identity":null,"process":2,"wall_clock_ms":3,"start_commit":4,"disk":null,"records":5,"max_records":6,"is_all_clear":true"#;
+        let expected = NodeReport {
+            identity: None,
+            process: 2,
+            wall_clock_ms: 3,
+            start_commit: 4,
+            disk: None,
+            records: 5,
+            max_records: 6,
+            is_all_clear: true,
+        };
+        assert_eq!(read(&format!(r#"{{{released},"zone":"east"}}"#)), Ok(expected));
+    }
+
+    #[test]
+    fn the_headers_of_an_old_node_do_not_replace_the_report() {
         let mut headers = HeaderMap::new();
         headers.insert("kv-process", 1.into());
-        headers.insert(NodeReport::HEADER, json.parse().unwrap());
-        NodeReport::read(&headers, Bytes::new())
+        assert_eq!(NodeReport::read(&headers, Bytes::new()), Err(PostError::NoReport));
     }
 
     #[test]
-    fn a_report_may_lack_fields_and_have_new_ones() {
-        let expected = NodeReport { process: Some(2), ..NodeReport::default() };
-        assert_eq!(read(r#"{"process":2,"zone":"east"}"#), Ok(expected));
-    }
-
-    #[test]
-    fn a_report_that_was_cut_off_fails_its_response() {
-        assert!(read(r#"{"process":"#).unwrap_err().to_string().contains("kv-report"));
+    fn an_incomplete_report_fails_its_response() {
+        for json in [r#"{"process":"#, r#"{"process":2}"#] {
+            assert!(read(json).unwrap_err().to_string().contains("kv-report"), "{json}");
+        }
     }
 }

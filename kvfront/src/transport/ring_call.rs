@@ -86,11 +86,7 @@ impl Node {
     /// Fetches the node's document, or sends it one, and keeps the result.
     pub(super) async fn ring_call(&self, epoch: Epoch, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
         let (requested_at, is_push) = (Instant::now(), adoption.is_some());
-        let response = self.endpoint.ring_call(Some(self), Route::Ring, epoch, adoption).await;
-        if matches!(response, Err(RingCallError::Unsupported)) {
-            self.apply(Event::RingReported(None));
-        }
-        let (reply, _) = response?;
+        let (reply, _) = self.endpoint.ring_call(Some(self), Route::Ring, epoch, adoption).await?;
         self.record_ring_reply(reply.clone(), requested_at);
         if reply.rejected.is_some() {
             self.endpoint.disconnect();
@@ -103,7 +99,7 @@ impl Node {
 
     pub(super) fn record_ring_reply(&self, reply: RingReply, requested_at: Instant) {
         let reply = Arc::new(reply);
-        self.apply(Event::RingReported(Some(RingReport { reply, asked_at: requested_at })));
+        self.apply(Event::RingReported(RingReport { reply, asked_at: requested_at }));
     }
 }
 
@@ -111,7 +107,7 @@ pub(super) fn identity_report((reply, report): (RingReply, NodeReport)) -> Resul
     let identity = report.identity.map(|text| text.parse()).transpose();
     Ok(IdentityReport {
         identity: identity.map_err(|_| no_kvstore())?,
-        process: report.process.map(ProcessId),
+        process: ProcessId(report.process),
         status: reply.status,
         document: reply.document,
     })

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use register::message::RingReply;
 use tokio::time::Instant;
 
-use super::post_error::PostError;
+use super::post_error::{NO_REPORT, PostError};
 use super::rejection::Cause;
 
 /// Why there is no [`RingReply`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RingCallError {
-    /// The node returned 404.
-    #[error("it does not support ring documents; expected a kvstore of this release")]
-    Unsupported,
+    /// It responded like a kvstore, but without its report.
+    #[error("{NO_REPORT}")]
+    NoReport,
     /// It rejected the call, or is not a kvstore. The text quotes nothing of the body, which may be any server's.
     #[error("{0}")]
     Refused(String),
@@ -25,7 +25,7 @@ pub enum RingCallError {
 impl From<PostError> for RingCallError {
     fn from(error: PostError) -> Self {
         match error {
-            _ if error.is_unsupported() => Self::Unsupported,
+            PostError::NoReport => Self::NoReport,
             PostError::Status { response, .. } => Self::Refused(match response.cause() {
                 Some(Cause::Clock) => "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)".to_owned(),
                 _ => format!("it answered {}", response.status),

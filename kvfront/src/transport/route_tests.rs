@@ -21,7 +21,7 @@ use super::Transport;
 use super::changes::{ChangesClient, FeedRange};
 use super::expired::ExpiredClient;
 use super::state::{Event, RECONNECT_PAUSE};
-use super::tests::{listener, read_request, response, transport_to};
+use super::tests::{listener, read_request, response, response_head, transport_to};
 use crate::metrics::NODE_CALLS;
 
 /// All ways to send a request, but for envelopes, which `tests` covers.
@@ -95,7 +95,7 @@ impl ScriptedNode {
                 }
                 log.lock().push((call.to_owned(), stream.peer_addr().unwrap()));
                 let Some((status, body)) = script(call) else { return };
-                let head = format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n", body.len());
+                let head = response_head(status, body.len());
                 stream.write_all(&[head.into_bytes(), body].concat()).await.unwrap();
             }
         };
@@ -175,7 +175,7 @@ async fn a_broken_request_makes_the_node_suspected() {
 }
 
 #[tokio::test]
-async fn a_route_that_an_older_node_lacks_does_not_make_it_suspected() {
+async fn a_route_that_a_proxy_does_not_know_does_not_make_it_suspected() {
     let is_trusted = async |node: &ScriptedNode| node.transport.view(0).responds();
     assert_eq!(exceptions(|_| Some((404, Vec::new())), async |_| (), is_trusted).await, [""; 0]);
 }

@@ -20,7 +20,7 @@ use super::route::Route;
 /// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
 const SCAN_RECORD_MIN_BYTES: usize = 20;
 
-/// Without a condition, this is the message that older nodes expect.
+/// A condition follows the request without a tag.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Message<'a> {
@@ -45,8 +45,7 @@ pub(crate) struct ScanPage {
     pub(crate) head: ScanHead,
     /// Its records, as they were sent.
     records: Bytes,
-    /// Older nodes send none.
-    validation: Option<Validation>,
+    validation: Validation,
     /// The partitions whose values were requested.
     with_values: Partitions,
     /// The number of records that were requested.
@@ -58,10 +57,10 @@ pub(crate) struct ScanPage {
 impl NodeResponse for ScanPage {
     fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         let (head, rest) = postcard::take_from_bytes(&body)?;
-        let (validation, records) = match rest {
-            [VALIDATION_TAG, rest @ ..] => postcard::take_from_bytes(rest).map(|(found, rest)| (Some(found), rest))?,
-            _ => (None, rest),
+        let [VALIDATION_TAG, rest @ ..] = rest else {
+            return Err(PostError::Undecodable("the page has no validation".to_owned()));
         };
+        let (validation, records) = postcard::take_from_bytes(rest)?;
         Ok(Self {
             head,
             records: body.slice_ref(records),
@@ -104,35 +103,34 @@ impl ScanPage {
 
     /// Whether its records come from the cache.
     pub(crate) fn is_confirmed(&self) -> bool {
-        self.validation.is_some_and(|validation| validation.is_confirmed)
+        self.validation.is_confirmed
     }
 
     pub(crate) fn size_bytes(&self) -> usize {
         self.records.len()
     }
 
-    /// The page for the cache, given its decoded records; `None` if its node cannot confirm it.
-    pub(crate) fn to_cached(&self, records: &[ScanRecord<'_>]) -> Option<Self> {
-        let mut page = self.validation.map(|_| self.clone())?;
+    /// The page for the cache, given its decoded records.
+    pub(crate) fn to_cached(&self, records: &[ScanRecord<'_>]) -> Self {
+        let mut page = self.clone();
         page.last_key = records.last().map(|record| record.key.to_owned());
         // A small page is a slice of the connection's buffer, and would keep all of that alive.
         if !self.is_confirmed() && self.size_bytes() < MAX_BUFFER_BYTES {
             page.records = Bytes::copy_from_slice(&self.records);
         }
-        Some(page)
+        page
     }
 
-    fn condition(&self) -> Option<Condition> {
-        Some(Condition::new(self.validation?.mark, self.last_key.as_deref(), self.head.end))
+    fn condition(&self) -> Condition {
+        Condition::new(self.validation.mark, self.last_key.as_deref(), self.head.end)
     }
 
     #[cfg(test)]
     pub(crate) fn confirmed(self) -> Self {
-        let validation = serde_json::json!({ "mark": { "log": 0, "changes": 0 }, "is_confirmed": true });
-        Self { validation: serde_json::from_value(validation).unwrap(), ..self }
+        Self { validation: Validation { is_confirmed: true, ..self.validation }, ..self }
     }
 
-    /// A page as an older node sends it.
+    /// A page as a node sends it.
     #[cfg(test)]
     pub(crate) fn of(end: bool, records: &[ScanRecord<'_>]) -> Self {
         let head = ScanHead {
@@ -143,7 +141,9 @@ impl ScanPage {
             end,
             records: u32::try_from(records.len()).unwrap(),
         };
-        let mut bytes = postcard::to_vec(&head).unwrap();
+        let validation = serde_json::json!({ "mark": { "log": 0, "changes": 0 }, "is_confirmed": false });
+        let validation: Validation = serde_json::from_value(validation).unwrap();
+        let mut bytes = postcard::to_vec(&(head, VALIDATION_TAG, validation)).unwrap();
         for record in records {
             postcard::to_extend(record, &mut bytes).unwrap();
         }
@@ -193,23 +193,12 @@ impl Transport {
             range,
             limit,
         };
-        let mut message = match cached.and_then(ScanPage::condition) {
+        let message = match cached.map(ScanPage::condition) {
             Some(condition) => Message::Conditional(&request, condition),
             None => Message::Plain(&request),
         };
-        let mut response = loop {
-            let call = Request {
-                query: Some(VALIDATE),
-                ..Request::new(Route::Scan, request.epoch, encode(&message)?, timeouts)
-            };
-            match self.nodes[node].call::<ScanPage>(call).await {
-                // An older node may have taken the place of the one that sent the cached page.
-                Err(error) if error.may_reject_extension() && matches!(message, Message::Conditional(..)) => {
-                    message = Message::Plain(&request)
-                }
-                response => break response?,
-            }
-        };
+        let call = Request::new(Route::Scan, request.epoch, encode(&message)?, timeouts);
+        let mut response = self.nodes[node].call::<ScanPage>(Request { query: Some(VALIDATE), ..call }).await?;
         let page = &mut response.reply;
         (page.with_values, page.limit) = (request.range.tell, limit);
         if let Some(cached) = cached.filter(|_| page.is_confirmed()) {

@@ -48,8 +48,8 @@ pub(super) enum Event<'a> {
     Identified(IdentityState),
     /// See [`Confirmed`].
     NameConfirmed(Option<Confirmed>),
-    /// Its response to a ring call; `None` after a 404.
-    RingReported(Option<RingReport>),
+    /// Its response to a ring call.
+    RingReported(RingReport),
     /// It has accepted a ring document, or has rejected it for this reason.
     DocumentPushed(Option<AdoptionError>),
 
@@ -138,7 +138,7 @@ pub(crate) struct KnownState {
     /// Empty if its last request failed.
     pub(crate) capacity: Capacity,
     pub(super) damage: NodeDamage,
-    /// Its last poll for expired keys has failed, as all do with a node of an older release.
+    /// Its last poll for expired keys has failed.
     pub(crate) lacks_expiry: bool,
 }
 
@@ -160,10 +160,9 @@ impl KnownState {
             }
             Event::NameConfirmed(confirmed) => self.confirmed = confirmed,
             Event::RingReported(report) => {
-                let both = self.ring_report.as_ref().zip(report.as_ref());
                 // A response to a later request may have overtaken it.
-                if both.is_none_or(|(last, report)| last.asked_at <= report.asked_at) {
-                    self.ring_report = report;
+                if self.ring_report.as_ref().is_none_or(|last| last.asked_at <= report.asked_at) {
+                    self.ring_report = Some(report);
                 }
             }
             Event::DocumentPushed(rejection) => self.rejection = rejection,
@@ -291,7 +290,7 @@ impl KnownState {
 
     /// Whether requests to it name its identity.
     pub(crate) fn is_identified(&self) -> bool {
-        matches!(self.identity, IdentityState::Granted(Some(_)))
+        matches!(self.identity, IdentityState::Granted(_))
     }
 
     /// Describes its rejection of the last document sent to it, if any.

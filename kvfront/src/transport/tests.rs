@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use http_client::Credentials;
+use kv_api::NodeReport;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Held, List, NodeEnvelopeReply, PageReply};
 use register::paxos::proposer::{Event, Limits};
@@ -88,9 +89,16 @@ pub(super) async fn response(stream: &mut TcpStream, envelope: &Envelope) {
     write_response(stream, &reply).await;
 }
 
+/// The head of a node's response, with its report.
+pub(super) fn response_head(status: u16, body_bytes: usize) -> String {
+    let report = NodeReport { wall_clock_ms: system_clock()(), max_records: u64::MAX, ..NodeReport::default() };
+    let report = serde_json::to_string(&report).unwrap();
+    format!("HTTP/1.1 {status} \r\nkv-report: {report}\r\ncontent-length: {body_bytes}\r\n\r\n")
+}
+
 async fn write_response<T: serde::Serialize>(stream: &mut TcpStream, reply: &T) {
     let body = postcard::to_vec(reply).unwrap();
-    let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
+    let head = response_head(200, body.len());
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&body).await.unwrap();
 }

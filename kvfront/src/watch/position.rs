@@ -37,11 +37,11 @@ pub(crate) struct Position {
     pub(crate) undecided_up_to: Vec<(u64, HlcTime)>,
     /// Like `undecided_up_to`, but one bound for all keys.
     pub(crate) all_undecided_up_to: HlcTime,
-    /// Follows the other fields in the text, where releases without ring documents neither write nor read it.
+    /// Follows the other fields in the text. The oldest positions that clients have stored end before it.
     #[serde(skip)]
     pub(crate) ring: Option<RingMark>,
     /// Every change that was chosen by this time has been delivered; zero if that is not known. It follows `ring` in the text, with the
-    /// cursors' runs. Releases up to 0.1.1 neither write nor read that part.
+    /// cursors' runs. Positions from releases up to 0.1.1 lack that part.
     #[serde(skip)]
     pub(crate) complete_up_to: HlcTime,
     /// One of the undecided versions may be a delete. It is in the same part of the text.
@@ -133,9 +133,9 @@ mod tests {
         }
         let unmarked = Position { ring: None, ..released.clone() };
         let released_text = format!("{unmarked}040302");
-        assert!(text.starts_with(&released_text), "0.1.1 reads this part");
+        assert!(text.starts_with(&released_text), "0.1.1 wrote only this part");
         assert_eq!(released_text.parse(), Ok(released));
-        assert!(text.starts_with(&unmarked.to_string()), "older releases read this part");
+        assert!(text.starts_with(&unmarked.to_string()), "the first releases wrote only this part");
         assert_eq!(unmarked.to_string().parse(), Ok(unmarked));
         assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-'), "{text}");
         assert!(text.len() < 1_200, "{}", text.len());

@@ -16,7 +16,7 @@ use crate::watch::Events;
 crate::simulated::on_virtual_time!(
     values_and_locks_expire_with_two_kvfronts_and_while_a_node_is_down,
     values_expire_during_a_ring_change,
-    on_older_kvstores_the_collection_expires_values,
+    without_the_polls_the_collection_expires_values,
 );
 
 const NO_COLLECTION: [&str; 1] = ["--collect-every-sec=86400"];
@@ -76,15 +76,15 @@ async fn values_expire_during_a_ring_change() {
     assert_eq!(cluster.client.get("/ring/change").await.1["phase"], "copying");
 }
 
-/// A proxy that makes a kvstore look like one of a release without `/internal/expired`.
-async fn as_older_release(store: SocketAddr) -> SocketAddr {
+/// A proxy that does not pass `/internal/expired`.
+async fn without_polls(store: SocketAddr) -> SocketAddr {
     let http = reqwest::Client::new();
     let forward = move |uri: Uri, body: Bytes| async move {
         if uri.path() == "/internal/expired" {
-            return (StatusCode::NOT_FOUND, Bytes::new());
+            return Err(StatusCode::NOT_FOUND);
         }
         let response = http.post(format!("http://{store}{uri}")).body(body).send().await.unwrap();
-        (response.status(), response.bytes().await.unwrap())
+        Ok((response.status(), response.headers().clone(), response.bytes().await.unwrap()))
     };
     let listener = listen(any_port()).await;
     let addr = listener.local_addr().unwrap();
@@ -92,11 +92,11 @@ async fn as_older_release(store: SocketAddr) -> SocketAddr {
     addr
 }
 
-async fn on_older_kvstores_the_collection_expires_values() {
+async fn without_the_polls_the_collection_expires_values() {
     let (stores, _dir) = Cluster::stores(3).await;
     let mut addrs = Vec::new();
     for store in &stores {
-        addrs.push(as_older_release(store.addr).await);
+        addrs.push(without_polls(store.addr).await);
     }
     let client = Client::ready(&addrs, &["--collect-every-sec=0.1"]).await;
     expire(&client, "k", 10).await;
@@ -110,7 +110,7 @@ async fn on_etcd_values_and_locks_expire_once_somebody_watches() {
     let client = Client::on(&etcd.backends(), &NO_COLLECTION).await;
     client.until_ready().await;
     until("a lock is acquired", async || client.post("/lock/acquire/l?ttl_sec=0.1", json!({})).await.0 == 200).await;
-    // An entry without a cell, as an older kvfront can leave it, from long ago.
+    // An entry without a cell, as an early release may have left it, from long ago.
     etcd.control(&["put", "/dronedispatch/due/00000000000000000001/dgone", ""]).unwrap();
     let _watcher = Events::from_now(&client, "").await;
     expire(&client, "k", 50).await;

@@ -11,12 +11,15 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use kv_api::NodeReport;
 use register::hash::Digest;
+use register::identity::{Assignment, Identity};
 use register::membership::{self, NodeStatus};
-use register::message::{List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest};
+use register::message::{List, NodeEnvelope, NodeEnvelopeReply, PageRecord, PageReply, PageRequest, RingReply};
 use register::partition::partition_of_text;
 use register::paxos::acceptor::{Change, decide_as, held};
 use register::paxos::ballot::SkewError;
+use register::revalidation::{VALIDATION_TAG, Validation};
 use register::scan::{BallotBytes, ScanHead, ScanRecord, ScanRequest, ScanValue};
 use register::state::Record;
 use register::{Envelope, EnvelopeReply, HlcTime, Key};
@@ -43,6 +46,10 @@ pub(crate) enum Behaviour {
     Broken,
     /// Its clock is a minute ahead.
     Ahead,
+    /// Sends no report with a ring call, like a kvstore of 0.1.2.
+    WithoutReport,
+    /// Responds to ring calls with 404.
+    WithoutRing,
 }
 
 /// A node in memory, around the real acceptor.
@@ -55,6 +62,7 @@ pub(crate) struct FakeNode {
 struct Inner {
     records: BTreeMap<String, (Key, Record, u64)>,
     status: NodeStatus,
+    identity: Option<Identity>,
     behaviour: Behaviour,
     envelopes: Vec<usize>,
     requested_keys: BTreeSet<Key>,
@@ -65,6 +73,7 @@ impl FakeNode {
         let inner = Inner {
             records: BTreeMap::new(),
             status: NodeStatus { incarnation: rand::random(), ..NodeStatus::default() },
+            identity: None,
             behaviour: Behaviour::Well,
             envelopes: Vec::new(),
             requested_keys: BTreeSet::new(),
@@ -76,6 +85,8 @@ impl FakeNode {
             .route("/internal/page", post(page))
             .route("/internal/scan", post(scan))
             .route("/internal/node", post(node_itself))
+            .route("/internal/ring", post(ring))
+            .route("/internal/identity", post(assign))
             .with_state(node.clone());
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         node
@@ -105,6 +116,17 @@ impl FakeNode {
         self.inner.lock().unwrap().behaviour
     }
 
+    fn report(&self) -> [(&'static str, String); 1] {
+        let report = NodeReport {
+            identity: self.inner.lock().unwrap().identity.as_ref().map(Identity::to_string),
+            process: self.addr.port().into(),
+            wall_clock_ms: (service::clock::system_clock())(),
+            max_records: u64::MAX,
+            ..NodeReport::default()
+        };
+        [(NodeReport::HEADER, serde_json::to_string(&report).unwrap())]
+    }
+
     fn clock(&self) -> HlcTime {
         let now = (service::clock::system_clock())();
         HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead { now + 60_000 } else { now })
@@ -120,12 +142,17 @@ async fn injected_response(node: &FakeNode) -> Option<Response> {
         Behaviour::Silent => std::future::pending().await,
         Behaviour::Skewed => {
             let skew = SkewError { ahead_ms: 60_000, max_ms: 500 };
-            let rejection = json!({ "detail": skew.to_string(), "refused": "clock" });
+            let rejection = json!({ "detail": skew.to_string(), "refused": "clock", "ahead_ms": skew.ahead_ms });
             Some((StatusCode::CONFLICT, axum::Json(rejection)).into_response())
         }
         Behaviour::Unauthorized => Some(StatusCode::UNAUTHORIZED.into_response()),
         Behaviour::Broken => Some((StatusCode::INTERNAL_SERVER_ERROR, "no JSON").into_response()),
-        Behaviour::Well | Behaviour::Held | Behaviour::DropsReplies | Behaviour::Ahead => None,
+        Behaviour::Well
+        | Behaviour::Held
+        | Behaviour::DropsReplies
+        | Behaviour::Ahead
+        | Behaviour::WithoutReport
+        | Behaviour::WithoutRing => None,
     }
 }
 
@@ -147,7 +174,36 @@ async fn node_itself(State(node): State<FakeNode>, body: Bytes) -> Response {
     if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
-    postcard::to_vec(&reply).unwrap().into_response()
+    (node.report(), postcard::to_vec(&reply).unwrap()).into_response()
+}
+
+/// The faults of other routes do not apply, so that a node is identified before its fault shows.
+async fn ring(State(node): State<FakeNode>) -> Response {
+    let reply = RingReply {
+        clock: HlcTime::from_unix_ms((service::clock::system_clock())()),
+        rejected: None,
+        status: node.inner.lock().unwrap().status.clone(),
+        document: None,
+        records: 0,
+        stale_partitions: 0,
+        has_proposal: false,
+    };
+    let body = postcard::to_vec(&reply).unwrap();
+    match node.behaviour() {
+        Behaviour::WithoutRing => StatusCode::NOT_FOUND.into_response(),
+        Behaviour::WithoutReport => body.into_response(),
+        _ => (node.report(), body).into_response(),
+    }
+}
+
+async fn assign(State(node): State<FakeNode>, body: Bytes) -> Vec<u8> {
+    let assignment: Assignment = postcard::from_bytes(&body).unwrap();
+    let mut inner = node.inner.lock().unwrap();
+    let fits = assignment.fits(inner.identity.as_ref(), &inner.status);
+    if fits {
+        inner.identity = Some(assignment.identity);
+    }
+    postcard::to_vec(&fits).unwrap()
 }
 
 async fn exchange(State(node): State<FakeNode>, body: Bytes) -> Response {
@@ -256,7 +312,8 @@ async fn page(State(node): State<FakeNode>, body: Bytes) -> Response {
 }
 
 async fn scan(State(node): State<FakeNode>, body: Bytes) -> Response {
-    let request: ScanRequest = postcard::from_bytes(&body).unwrap();
+    // A condition may follow, but this node confirms no page.
+    let (request, _): (ScanRequest, _) = postcard::take_from_bytes(&body).unwrap();
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
     }
@@ -299,7 +356,9 @@ async fn scan(State(node): State<FakeNode>, body: Bytes) -> Response {
         end,
         records: count,
     };
-    let mut reply = postcard::to_vec(&head).unwrap();
+    let validation = json!({ "mark": { "log": 0, "changes": 0 }, "is_confirmed": false });
+    let validation: Validation = serde_json::from_value(validation).unwrap();
+    let mut reply = postcard::to_vec(&(head, VALIDATION_TAG, validation)).unwrap();
     reply.extend(records);
     reply.into_response()
 }

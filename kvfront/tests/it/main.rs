@@ -41,4 +41,5 @@ mod slow_link;
 mod startup;
 mod support;
 mod tombstone_gc;
+mod unidentified_nodes;
 mod watch;

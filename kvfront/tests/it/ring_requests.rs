@@ -57,7 +57,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (with(&alias(0)), 409, "kv0 and new are the same node"),
         (twice, 409, "a and b are the same node"),
         (moved, 409, "is not the node that has this name"),
-        (with(&foreign_server(StatusCode::NOT_FOUND).await), 409, "not of a kvfront"),
+        (with(&foreign_server(StatusCode::NOT_FOUND).await), 409, "answered 404"),
         (with(&foreign_server(StatusCode::OK).await), 409, "not from a kvstore"),
         (with(&foreign_server(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {

@@ -10,7 +10,7 @@ use kvfront::coordinator::{Coordinator, CoordinatorHandle};
 use kvfront::metrics::CoordinatorMetrics;
 use kvfront::model::command::KeyCommand;
 use kvfront::ring::{Backend, EmbeddedSettings, NewestRing, Ring};
-use kvfront::transport::{OwnCluster, RingCallError, Transport};
+use kvfront::transport::{OwnCluster, Transport};
 use register::command::{Answer, apply};
 use register::membership::ObservedNode;
 use register::paxos::proposer::{Limits, Outcome};
@@ -21,7 +21,6 @@ use service::Shutdown;
 use service::clock::system_clock;
 use service::metrics::Metrics;
 
-use crate::fake_node::FakeNode;
 use crate::program::Program;
 use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 
@@ -31,7 +30,6 @@ crate::simulated::on_virtual_time!(
     a_wiped_node_votes_only_under_the_document_that_its_disk_may_have_chosen,
     a_document_that_was_chosen_but_never_announced_is_finished,
     a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated,
-    nodes_of_an_older_release_serve_and_get_no_key_of_the_ring,
     any_settings_that_name_a_member_find_the_stored_ring,
     too_few_backends_without_a_stored_ring_fail_the_startup,
     a_wiped_member_is_sent_the_document_and_filled,
@@ -204,19 +202,6 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     follows(&cluster.client, &third).await;
     cluster.whole().await;
     assert_eq!(cluster.stores[0].ring_reply().await.document, Some(third));
-}
-
-async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
-    let (nodes, addrs) = FakeNode::three().await;
-    Client::ready(&addrs, &[]).await.put("k", json!(1)).await;
-    let coordinators = start_coordinators(&addrs);
-    let coordinator = coordinators.current();
-    assert_eq!(coordinator.transport.fetch_ring(0).await.unwrap_err(), RingCallError::Unsupported);
-    let first = coordinator.ring.document();
-    let second = Document { number: 2, ..first.clone() };
-    let error = coordinators.propose(&second).await.unwrap_err().to_string();
-    assert!(error.contains("supports ring documents"), "{error}");
-    assert!(!nodes.iter().any(|node| node.has_request_for(&first.successor_key())));
 }
 
 #[tokio::test(flavor = "multi_thread")]

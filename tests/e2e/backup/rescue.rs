@@ -3,6 +3,8 @@
 use std::process::Command;
 use std::time::Duration;
 
+use axum::body::Bytes;
+use axum::http::Uri;
 use kv_client::{PutOptions, op};
 use serde_json::{Value, json};
 
@@ -10,7 +12,7 @@ use super::own_keys;
 use crate::cluster::Cluster;
 use crate::installation::TIMEOUT;
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::system::turn;
+use crate::system::{body, client, send, turn};
 
 async fn rescue(file: &str, nodes: &[&str]) -> Result<String, String> {
     dronedispatch(&["backup", file, "--from-nodes", &nodes.join(",")]).await
@@ -72,6 +74,39 @@ async fn survivors_are_saved_and_restored_and_never_mixed_with_other_nodes() {
         let output = rescue(&path("none"), &[&current, &other]).await.expect_err(problem);
         assert!(output.contains(problem) && !folder.path().join("none").exists(), "{output}");
     }
+}
+
+/// The URL of a proxy that drops one header of the node's responses.
+async fn proxy_without(header: &'static str, node: String) -> String {
+    let forward = move |uri: Uri, body: Bytes| async move {
+        let response = send(client().post(format!("{node}{uri}")).body(body)).await;
+        let mut headers = response.headers().clone();
+        headers.remove(header);
+        (response.status(), headers, response.bytes().await.expect("a body"))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
+    url
+}
+
+#[tokio::test]
+async fn a_node_is_identified_by_its_report() {
+    let _turn = turn().await;
+    let cluster = Cluster::start().await;
+    cluster.wait_for_all_votes().await;
+    cluster.client().put("a", &1).await.expect("a put");
+    let node = cluster.stores[0].url();
+    let status = body(send(client().get(format!("{node}/status"))).await).await;
+    let [name, id] = ["name", "cluster_id"].map(|field| status[field].as_str().expect("a text"));
+
+    let proxy = proxy_without("kv-identity", node.clone()).await;
+    let output = rescue("-", &[&node, &proxy]).await.expect_err("the same node");
+    assert!(output.contains(&format!("{proxy} (node {name} of cluster {id}, ")), "{output}");
+
+    let proxy = proxy_without("kv-report", node).await;
+    let output = rescue("-", &[&proxy]).await.expect_err("no report");
+    assert!(output.contains("0.1.2 or older, or a proxy drops the header"), "{output}");
 }
 
 /// The archive has files of kvstores without cluster ids, from two clusters with the same node names, `RF=2` and 30 keys each. A kvfront

@@ -3,15 +3,21 @@
 use std::ops::Range;
 use std::process::Command;
 
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::DefaultBodyLimit;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
+use axum::serve::ListenerExt;
+use register::repair::refill::messages::{RefillRequest, Step};
 use reqwest::Method;
 use serde_json::{Value, json};
 use test_support::speed::HUNG_AFTER;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use super::{SmallDisks, key, run, value};
 use crate::process::{Process, dronedispatch, wait_until};
-use crate::system::{body, ok, send};
+use crate::system::{body, client, ok, send};
 
 /// The reserve is an eighth of it, or 32 values.
 const DISK_BYTES: u64 = 8 << 20;
@@ -79,34 +85,28 @@ impl SmallDisks {
     }
 }
 
-/// The URL of a proxy behind which a node lacks `/internal/refill`, like one of 0.1.1. Its refill then commits every key again.
-async fn proxy_without_refill(url: &str) -> String {
-    let (listener, node) = (TcpListener::bind("127.0.0.1:0").await.expect("a free port"), url.replace("http://", ""));
-    let proxy = format!("http://{}", listener.local_addr().expect("an address"));
-    let forward = async |mut front: TcpStream, node: String| -> std::io::Result<()> {
-        let mut node = TcpStream::connect(node).await?;
-        front.set_nodelay(true).and(node.set_nodelay(true))?;
-        let ((mut from_front, mut to_front), (mut from_node, mut to_node)) = (front.split(), node.split());
-        let requests = async {
-            let mut buffer = vec![0; 64 << 10];
-            while let length @ 1.. = from_front.read(&mut buffer).await? {
-                if buffer[..length].starts_with(b"POST /internal/refill") {
-                    buffer["POST /internal/".len()] = b'x';
-                }
-                to_node.write_all(&buffer[..length]).await?;
-            }
-            Ok(())
-        };
-        tokio::select! {
-            ended = requests => ended,
-            ended = tokio::io::copy(&mut from_node, &mut to_front) => ended.map(drop),
+/// The URL of a proxy behind which a node rejects all copies, as one does that has dropped a record. Its refill then commits its keys again.
+/// A ring change would have that effect too, but no promise is collected during one.
+async fn proxy_rejecting_copies(node: String) -> String {
+    let http = client();
+    let forward = move |uri: Uri, mut headers: HeaderMap, request: Bytes| async move {
+        if uri.path() == "/internal/refill"
+            && let Ok(RefillRequest { clock, step: Step::Copy { records, .. }, .. }) = postcard::from_bytes(&request)
+        {
+            let rejected: Vec<_> = records.into_iter().map(|(key, ..)| key).collect();
+            return Ok(postcard::to_vec(&(clock, rejected)).expect("a message").into_response());
         }
+        headers.remove("host");
+        let response = http.post(format!("{node}{uri}")).headers(headers).body(request).send().await;
+        let response = response.map_err(|_| StatusCode::BAD_GATEWAY)?;
+        let head = (response.status(), response.headers().clone());
+        response.bytes().await.map(|body| (head.0, head.1, body).into_response()).map_err(|_| StatusCode::BAD_GATEWAY)
     };
-    tokio::spawn(async move {
-        while let Ok((front, _)) = listener.accept().await {
-            tokio::spawn(forward(front, node.clone()));
-        }
-    });
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let proxy = format!("http://{}", listener.local_addr().expect("an address"));
+    let router = Router::new().fallback(forward).layer(DefaultBodyLimit::disable());
+    let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
+    tokio::spawn(axum::serve(listener, router).into_future());
     proxy
 }
 
@@ -177,7 +177,7 @@ async fn a_refill_needs_more_promises_than_a_reserve_holds() {
     // Whenever promises fill a reserve, the refill waits until they are collected.
     let collect_soon = [("TOMBSTONE_KEEP_SEC", "1"), ("COLLECT_EVERY_SEC", "0.5")];
     let [a, b, c] = [0, 1, 2].map(|node| setup.kv.stores[node].url());
-    let backends = format!("a={},b={b},c={c}", proxy_without_refill(&a).await);
+    let backends = format!("a={},b={b},c={c}", proxy_rejecting_copies(a).await);
     setup.kv.fronts[0] = setup.kv.front().another_with(&[&collect_soon[..], &[("BACKENDS", &backends)]].concat());
     setup.kv.ready().await;
     // A promise stores its key three times, and each spare gives about 600.

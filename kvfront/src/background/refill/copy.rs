@@ -36,18 +36,11 @@ pub(super) struct OtherDriver {
 }
 
 impl Pass<'_> {
-    pub(super) async fn may_copy(&self) -> Result<bool, RefillError> {
+    pub(super) fn may_copy(&self) -> bool {
         let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
         // A key is known to be at rest only from what every other node of its list holds. A node that needs a refill itself has lost that,
         // so its lack of a newer state would prove nothing.
-        if !may_copy(ring.document()) || self.others.iter().any(|other| transport.view(*other).needs_refill()) {
-            return Ok(false);
-        }
-        // A node of an older release can neither set a bar nor take copies, and one missing bar would make the copies unsafe.
-        let probe = |node| async move {
-            transport.can_copy(node).await.map_err(|error| RefillError::of_peer(&ring.backends()[node], error))
-        };
-        Ok(!try_join_all(self.participants().map(probe)).await?.contains(&false))
+        may_copy(ring.document()) && !self.others.iter().any(|other| transport.view(*other).needs_refill())
     }
 
     /// Fills all keys but the ring's own. False if another kvfront drives.

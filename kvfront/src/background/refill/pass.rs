@@ -47,7 +47,7 @@ pub(super) type SizedKey = (Key, usize);
 pub(crate) struct RefillProgress {
     /// Complete or interrupted passes before this one.
     pub(super) passes: u64,
-    /// Keys that are done. Beside nodes of an older release, a key counts once for each node that holds it.
+    /// Keys that are done. Where all keys are committed again, a key counts once for each node that holds it.
     pub(super) keys: u64,
     /// Keys that could not be copied so far.
     pub(super) failed: u64,

@@ -33,7 +33,8 @@ impl Node {
                 Err(PostError::unsent(self.state().error().unwrap_or_else(|| reason.to_string())))
             }
             IdentityState::Denied(reason) => Err(PostError::rejected(&*reason)),
-            IdentityState::Granted(addressee) => Ok(addressee),
+            IdentityState::Granted(addressee) => Ok(Some(addressee)),
+            IdentityState::Trusted => Ok(None),
         }
     }
 
@@ -41,7 +42,7 @@ impl Node {
     pub(in crate::transport) fn join_cluster(&self) {
         let state = self.state().clone();
         if let Some(last) = state.last_report.filter(|last| last.standing == Standing::Voting)
-            && let IdentityState::Granted(Some(addressee)) = state.identity
+            && let IdentityState::Granted(addressee) = state.identity
         {
             let mut report = IdentityReport::default();
             report.status.incarnation = last.incarnation;
@@ -73,9 +74,8 @@ impl Transport {
     }
 
     /// Lets requests for this identity go to the node.
-    pub(crate) fn grant(&self, node: usize, identity: Option<&Identity>) {
-        let addressee = identity.map(|own| HeaderValue::try_from(own.to_string()));
-        let identity = match addressee.transpose() {
+    pub(crate) fn grant(&self, node: usize, identity: &Identity) {
+        let identity = match HeaderValue::try_from(identity.to_string()) {
             Ok(addressee) => IdentityState::Granted(addressee),
             Err(_) => IdentityState::Denied("its name cannot be sent in a header".into()),
         };

@@ -14,8 +14,10 @@ pub(crate) enum IdentityState {
     Unreached(Arc<str>),
     /// It must not be used, for this reason.
     Denied(Arc<str>),
-    /// Requests name this identity, unless the node's release has none. So the grant stays safe even if another node takes the URL.
-    Granted(Option<HeaderValue>),
+    /// Requests name this identity. So the grant stays safe even if another node takes the URL.
+    Granted(HeaderValue),
+    /// No worker [identifies nodes](super::cluster::OwnCluster::identifies_nodes), so requests name no identity.
+    Trusted,
 }
 
 /// Confirms that this incarnation is the member, although the ring document gives the URL `instead_of`.

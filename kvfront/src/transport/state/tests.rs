@@ -108,6 +108,10 @@ fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_ne
     }
 }
 
+fn granted() -> IdentityState {
+    IdentityState::Granted(http::HeaderValue::from_static("00000000000000ab/n0"))
+}
+
 #[test]
 fn each_loss_of_contact_ends_by_its_own_proof() {
     let node = endpoint();
@@ -119,7 +123,7 @@ fn each_loss_of_contact_ends_by_its_own_proof() {
         (read(1, 0, Voting), Contact::DiskHung, "reads"),
         (polled(1, report(1, 0, Voting)), Contact::Responding, ALL_USES),
         (Event::Identified(denied), Contact::Excluded, ""),
-        (Event::Identified(IdentityState::Granted(None)), Contact::Silent, ""),
+        (Event::Identified(granted()), Contact::Silent, ""),
         (read(1, 0, Voting), Contact::Responding, ALL_USES),
         (Event::DocumentPushed(Some(AdoptionError::Stranger)), Contact::Excluded, ""),
         // A response that was on its way proves nothing.
@@ -135,7 +139,7 @@ fn each_loss_of_contact_ends_by_its_own_proof() {
 
 #[test]
 fn a_grant_outlasts_a_failed_identity_request() {
-    let (node, granted) = (endpoint(), IdentityState::Granted(None));
+    let (node, granted) = (endpoint(), granted());
     let wakes_workers = [(); 2].map(|()| node.apply(Event::Identified(granted.clone())).wakes_workers);
     assert_eq!(wakes_workers, [true, false]);
     node.apply(Event::Identified(IdentityState::Unreached("refused".into())));
@@ -145,14 +149,16 @@ fn a_grant_outlasts_a_failed_identity_request() {
 #[test]
 fn full_memory_stops_new_keys_and_a_full_disk_longer_values_too() {
     let node = endpoint();
-    for (json, expected) in [
-        (r#"{"memory":{"records":9,"max_records":9}}"#, [true, false, false]),
-        (r#"{"state":"full","free_bytes":0,"total_bytes":9,"reserve_bytes":1}"#, [true, true, false]),
-        ("{}", [false; 3]),
+    let memory = Some(kv_api::MemoryStatus { records: 9, max_records: 9 });
+    let disk = serde_json::from_str(r#"{"state":"full","free_bytes":0,"total_bytes":9,"reserve_bytes":1}"#).unwrap();
+    for (capacity, expected) in [
+        (kv_api::Capacity { disk: None, memory }, [true, false, false]),
+        (kv_api::Capacity { disk, memory: None }, [true, true, false]),
+        (kv_api::Capacity::default(), [false; 3]),
     ] {
-        node.apply(Event::CapacityReported(serde_json::from_str(json).unwrap()));
+        node.apply(Event::CapacityReported(capacity));
         let lacks_room = [None, Some(1), Some(50_000)].map(|old_bytes| view(&node).lacks_room(old_bytes, 50_000));
-        assert_eq!(lacks_room, expected, "{json}");
+        assert_eq!(lacks_room, expected, "{capacity:?}");
     }
 }
 

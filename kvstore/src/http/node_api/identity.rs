@@ -13,8 +13,8 @@ use super::limits::MAX_PEER_NAME_BYTES;
 use super::wire::{Body, encode, read};
 use crate::node::Node;
 
-/// Extracts the node, if the request is addressed to it. Older coordinators name no addressee, nor does the request that discovers the
-/// node's identity.
+/// Extracts the node, if the request is addressed to it. The requests that discover or assign its identity name no addressee, nor do
+/// those of `backup --from-nodes`.
 pub(in crate::http) struct Addressed(pub(super) Arc<Node>);
 
 impl FromRequestParts<Arc<Node>> for Addressed {

@@ -17,7 +17,6 @@ mod exchange;
 mod expired;
 mod identity;
 pub(super) mod limits;
-mod older_kvfronts;
 mod refill;
 mod report;
 mod ring;
@@ -28,7 +27,7 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
-use kv_api::{AllClear, FeedRun, HINTS_HEADER};
+use kv_api::{FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
@@ -98,12 +97,7 @@ pub(super) async fn page(
 }
 
 /// `POST /internal/scan`
-pub(super) async fn scan(
-    Addressed(node): Addressed,
-    RawQuery(query): RawQuery,
-    warnings: Warnings,
-    body: Body,
-) -> Result<Response, ApiError> {
+pub(super) async fn scan(Addressed(node): Addressed, warnings: Warnings, body: Body) -> Result<Response, ApiError> {
     warnings.parameters(&[VALIDATE]);
     let (request, condition): (ScanRequest, Option<Condition>) = read_extended(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
@@ -120,11 +114,7 @@ pub(super) async fn scan(
         end: page.end,
         records: page.count,
     };
-    let response = match query.as_deref() {
-        Some(VALIDATE) => encode_before(&(head, VALIDATION_TAG, validation), &page.records),
-        _ => encode_before(&head, &page.records),
-    };
-    with_commit(&before, response)
+    with_commit(&before, encode_before(&(head, VALIDATION_TAG, validation), &page.records))
 }
 
 /// `POST /internal/node`
@@ -134,7 +124,8 @@ pub(super) async fn node(
     warnings: Warnings,
     body: Body,
 ) -> Result<Response, ApiError> {
-    warnings.parameters(&["suspend", "renew", "below", AllClear::QUERY]);
+    // A kvfront of 0.1.3 adds `all_clear` to its status polls, but reads the report.
+    warnings.parameters(&["suspend", "renew", "below", "all_clear"]);
     let NodeEnvelope { clock, sender, epoch, request } = read(body)?;
     check_node_request(&node, clock, &request)?;
     admit(&node, sender, epoch, clock, clock).await?;
@@ -153,7 +144,7 @@ pub(super) async fn node(
     let mut report = report(&node);
     // The report may be from under a newer document than the status.
     report.is_all_clear &= node.store().compare_ring(epoch).is_ok();
-    with_report(&report, older_kvfronts::node_response(&reply, &report, query.as_deref())?)
+    with_report(&report, encode(&reply)?)
 }
 
 /// `POST /internal/hashes`

@@ -5,7 +5,6 @@ use kv_api::NodeReport;
 use service::http::ApiError;
 
 use super::identity::Addressed;
-use super::older_kvfronts;
 use super::wire::identity_header;
 use crate::node::Node;
 
@@ -14,12 +13,12 @@ pub(super) fn report(node: &Node) -> NodeReport {
     let (store, memory) = (node.store(), node.store().memory());
     NodeReport {
         identity: store.identity().map(|identity| identity.to_string()),
-        process: Some(node.process.0),
-        wall_clock_ms: Some(store.clock().now_unix_ms()),
-        start_commit: Some(store.start_commit()),
+        process: node.process.0,
+        wall_clock_ms: store.clock().now_unix_ms(),
+        start_commit: store.start_commit(),
         disk: store.disk(),
         records: memory.records,
-        max_records: Some(memory.max_records),
+        max_records: memory.max_records,
         is_all_clear: store.is_all_clear(),
     }
 }
@@ -31,6 +30,5 @@ pub(super) fn with_report(report: &NodeReport, response: impl IntoResponse) -> R
 
 /// `POST /internal/disk`: the report alone. It is served under any ring, and also while the disk hangs.
 pub(in crate::http) async fn disk(Addressed(node): Addressed) -> Result<Response, ApiError> {
-    let report = report(&node);
-    with_report(&report, older_kvfronts::disk_body(&report))
+    with_report(&report(&node), ())
 }

@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use register::HlcTime;
+use register::identity::IDENTITY_HEADER;
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::Adoption;
 use service::http::ApiError;
@@ -9,11 +10,14 @@ use service::http::ApiError;
 use super::admission::{check_not_far_ahead, observe, write_error};
 use super::identity::Addressed;
 use super::limits::MAX_PEER_NAME_BYTES;
-use super::older_kvfronts;
 use super::report::{report, with_report};
-use super::wire::{Body, encode, read};
+use super::wire::{Body, encode, identity_header, read};
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
+
+/// A kvfront of 0.1.1 or 0.1.2 expects a number in this header, and leaves the node out if it finds none. Without the header, it would take
+/// the node for one that has no identity, and use it unchecked. No request names its sender's release, so every response has it.
+const EXCLUDES_OLD_KVFRONTS: (&str, &str) = ("kv-process", "needs-kvfront-0.1.3");
 
 /// It is served under any ring. A mere query does not make the node join the sender's ring.
 pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
@@ -37,7 +41,10 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
         has_proposal: state.has_proposal,
     })?;
     let report = report(&node);
-    with_report(&report, (older_kvfronts::ring_headers(&report)?, response))
+    // `backup --from-nodes` of 0.1.3 tells nodes and clusters apart by this header, and would do without it silently.
+    let identity = report.identity.as_deref().map(identity_header).transpose()?;
+    let identity = identity.map(|identity| [(IDENTITY_HEADER, identity)]);
+    with_report(&report, ([EXCLUDES_OLD_KVFRONTS], identity, response))
 }
 
 /// Rejects documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.

@@ -278,31 +278,3 @@ async fn a_node_reports_its_clock_skew() {
         assert_eq!(body["checks"]["clock"]["error"], Value::Null);
     }
 }
-
-#[tokio::test]
-async fn a_node_reports_all_clear_on_request_unless_it_has_a_hint_or_a_proposal() {
-    let status = NodeEnvelope {
-        clock: HlcTime::from_unix_ms(START_MS),
-        sender: SENDER,
-        epoch: EPOCH,
-        request: NodeRequest::Status,
-    };
-    let mut hint = accept(ballot(2), "1");
-    if let Request::Accept { hint_for, .. } = &mut hint {
-        *hint_for = Some("home".into());
-    }
-    for trouble in [(Key::data("hint"), hint), (Key::ring("2"), accept(ballot(2), "1"))] {
-        let bench = Bench::new().await;
-        let records = async |path| {
-            let (_, body) = bench.raw(path, postcard::to_vec(&status).unwrap()).await;
-            let (_, rest) = postcard::take_from_bytes::<register::message::NodeEnvelopeReply>(&body).unwrap();
-            (!rest.is_empty()).then(|| serde_json::from_slice::<kv_api::AllClear>(rest).unwrap().records)
-        };
-        bench.exchange(&envelope(vec![(Key::data("k"), accept(ballot(1), "1"))])).await;
-        let has_space = bench.node.store().disk().is_none_or(|disk| disk.state == kv_api::DiskState::Ok);
-        assert_eq!(records("/internal/node?all_clear").await, has_space.then_some(1));
-        assert_eq!(records("/internal/node").await, None);
-        bench.exchange(&envelope(vec![trouble])).await;
-        assert_eq!(records("/internal/node?all_clear").await, None);
-    }
-}

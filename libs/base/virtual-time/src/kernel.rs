@@ -73,6 +73,8 @@ pub struct Sent<'a> {
     pub client: &'a str,
     pub server: &'a str,
     pub bytes: &'a [u8],
+    /// The further buffers of the same write. An HTTP client may put the body there.
+    pub rest: &'a [&'a [u8]],
 }
 
 /// Decides whether the request that begins with these bytes fails. It runs inside the kernel, and so cannot call it.
@@ -159,7 +161,7 @@ impl Kernel {
     }
 
     pub(crate) fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
-        if let (Some(saboteur), Some(bytes)) = (&mut self.saboteur, parts.first())
+        if let (Some(saboteur), [bytes, rest @ ..]) = (&mut self.saboteur, parts)
             && let Some(listener) = self.network.socket(id).listener
             && let Some((server, _)) = self.interests.get(&listener)
             && let Some(loss) = saboteur(Sent {
@@ -167,6 +169,7 @@ impl Kernel {
                 client: &self.processes[self.current.0].name,
                 server: &self.processes[server.0].name,
                 bytes,
+                rest,
             })
         {
             self.network.socket(id).loss = Some(loss);

@@ -1,4 +1,5 @@
-//! Refills that copy the keys at rest. Every second coordinator stands for an older release, and commits all keys again.
+//! Refills that copy the keys at rest. Every second coordinator commits all keys again instead, because both kinds of pass can meet in one
+//! refill.
 
 pub(crate) mod survey;
 

@@ -89,7 +89,7 @@ impl World {
         };
         for (node, mut report) in others.into_iter().enumerate() {
             report.identity = id.map(|cluster| Identity { cluster, name: Some(name(node)) });
-            report.process = Some(ProcessId(world.draw()));
+            report.process = ProcessId(world.draw());
             world.nodes.push(report);
         }
         world
@@ -111,7 +111,7 @@ impl World {
             .collect();
         let report = |own: &Peer| {
             let mut report = IdentityReport::default();
-            (report.process, report.status.incarnation) = (Some(ProcessId(own.incarnation)), own.incarnation);
+            (report.process, report.status.incarnation) = (ProcessId(own.incarnation), own.incarnation);
             if is_set_up {
                 (report.status.generation, report.status.standing, report.status.epoch) =
                     (1, Standing::Returned, Some(EPOCH));
@@ -133,7 +133,7 @@ impl World {
         for (to, verdict) in survey.verdicts.into_iter().enumerate() {
             match verdict {
                 Verdict::Silent => {}
-                Verdict::Use(identity) => front.granted[to] = identity,
+                Verdict::Use(identity) => front.granted[to] = Some(identity),
                 Verdict::Assign(assignment) => self.in_flight.push((sender, to, Message::Assign(assignment))),
                 Verdict::Reject(_) => front.granted[to] = None,
             }

@@ -35,21 +35,18 @@ impl MemoryStatus {
     }
 }
 
-/// The part of a [`NodeReport`] that is the body of `POST /internal/disk`. The oldest coordinators read it as a [`DiskStatus`].
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+/// The part of a [`NodeReport`] that says whether the node has room.
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Capacity {
     /// `None` if the file system reports no size.
-    #[serde(flatten)]
     pub disk: Option<DiskStatus>,
     /// Only while it [needs a warning](MemoryStatus::needs_warning).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryStatus>,
 }
 
 impl From<&NodeReport> for Capacity {
     fn from(report: &NodeReport) -> Self {
-        let records = report.records;
-        let memory = report.max_records.map(|max_records| MemoryStatus { records, max_records });
-        Self { disk: report.disk, memory: memory.filter(|memory| memory.needs_warning()) }
+        let memory = MemoryStatus { records: report.records, max_records: report.max_records };
+        Self { disk: report.disk, memory: memory.needs_warning().then_some(memory) }
     }
 }

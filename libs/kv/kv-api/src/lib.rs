@@ -2,7 +2,6 @@
 //!
 //! Values travel as raw JSON text ([`RawValue`]), so that a number comes back exactly as it was written.
 
-mod all_clear;
 mod answers;
 mod batch_op;
 mod bodies;
@@ -29,7 +28,6 @@ mod zones;
 pub use register::reconfiguration::{Zones, list_len_of, split_zone};
 pub use serde_json::value::RawValue;
 
-pub use all_clear::AllClear;
 pub use answers::{AnswerError, stored_value};
 pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedOp};
 pub use bodies::*;

@@ -14,5 +14,5 @@ pub use body::{NoBody, QueryOrBody};
 pub use checks::Checks;
 pub use limits::Call;
 pub use preconditions::{VERSION_AND_PRECONDITION, etag, precondition_failed};
-pub use set_back::{SET_ASIDE_PATH, SetAside, SetBack, WALL_CLOCK_HEADER};
+pub use set_back::{SET_ASIDE_PATH, SetAside, SetBack};
 pub use wrappers::CheckedJson;

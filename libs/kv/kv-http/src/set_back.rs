@@ -5,8 +5,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use service::clock::Timestamp;
 
-/// For kvfronts of 0.1.2: a node's wall clock in Unix milliseconds, in its response to `/internal/ring`.
-pub const WALL_CLOCK_HEADER: &str = "kv-wall-clock";
 /// The route of [`SetAside`]. The response says whether the node complies.
 pub const SET_ASIDE_PATH: &str = "/internal/set-aside";
 

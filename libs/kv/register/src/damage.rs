@@ -10,8 +10,6 @@
 //! | hashes | makes its leaf and its root random |
 //! | page in key order | fails the page, unless the request has the query [`LIST_DAMAGED`] |
 //! | page of hints or ended records | is left out: these lists name work, and prove nothing |
-//!
-//! A node of a release without this call responds with 404.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +24,7 @@ pub const ABSTAINS: &str = Failure::Damaged.reason();
 
 /// The query with which `POST /internal/page` names damaged keys instead of failing. If there are any, they follow the
 /// [`PageReply`](crate::message::PageReply) as a `Vec<Key>` in the order of the list. They count towards the limit, so the next page begins
-/// after the last record or the last of them, whichever is later. Older nodes ignore the query.
+/// after the last record or the last of them, whichever is later.
 pub const LIST_DAMAGED: &str = "damaged=list";
 
 /// A request for a node's damaged keys.

@@ -1,7 +1,7 @@
 //! The long poll with which coordinators find expired values: `POST /internal/expired`.
 //!
 //! A node names the keys whose values have expired in its own copy. That decides nothing: the coordinator reads each key, which commits
-//! the tombstone if the value has indeed expired. A node of a release without this call responds with 404.
+//! the tombstone if the value has indeed expired.
 
 use serde::{Deserialize, Serialize};
 

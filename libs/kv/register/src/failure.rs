@@ -1,7 +1,7 @@
 //! The causes of a [`Reply::Failed`] that its receiver acts on.
 //!
-//! On the wire a cause is only its reason, because an older coordinator could not decode a new variant of [`Reply`]. So these texts must
-//! never change, and only this file compares them.
+//! On the wire a cause is only its reason, because the last release could not decode a new variant of [`Reply`]. So these texts must not
+//! change, and only this file compares them.
 
 use crate::paxos::message::Reply;
 

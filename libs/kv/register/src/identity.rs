@@ -6,7 +6,7 @@
 //! 1. A coordinator uses an address only after it has [identified](identify) the node there. A node without an [`Identity`] gets one then.
 //! 2. Each request names the identity that it is meant for, and any other node [rejects](check_addressee) it.
 //!
-//! Identities travel in HTTP headers, which older releases ignore. A new field in a postcard message would break them.
+//! Identities travel in HTTP headers, so a node checks them before it decodes a message.
 
 mod assignment;
 mod id;
@@ -23,8 +23,6 @@ use crate::mutants::IdentityMutant;
 
 /// In a request: the [`Identity`] that it is meant for. In the response to a ring call: the node's own.
 pub const IDENTITY_HEADER: &str = "kv-identity";
-/// In the response to a ring call: the [`ProcessId`].
-pub const PROCESS_HEADER: &str = "kv-process";
 
 /// Whether a node with the identity `own` serves a request for `addressee`.
 ///

@@ -146,8 +146,7 @@ pub struct NodeEnvelopeReply {
     pub status: NodeStatus,
 }
 
-/// Reads a node's ring document, or delivers a newer one: `POST /internal/ring`. The only message that is accepted under any epoch. A node
-/// of a release without ring documents responds with 404.
+/// Reads a node's ring document, or delivers a newer one: `POST /internal/ring`. The only message that is accepted under any epoch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RingRequest {
     /// The sender's clock.

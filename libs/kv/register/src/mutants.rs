@@ -296,7 +296,6 @@ pub(crate) enum ScriptedMutant {
     InstallTrusted,
     OwnZoneWitnesses,
     WitnessesCounted,
-    ZonesUnmarked,
 }
 
 impl ScriptedMutant {

@@ -14,7 +14,7 @@ use crate::mutants::Mutant;
 use crate::scan::ScanRange;
 use crate::state::Key;
 
-/// The query of `/internal/scan` that requests a [`Validation`]. Older nodes ignore it, and so never get a [`Condition`].
+/// The query of `/internal/scan`. A node of 0.1.3 sends no [`Validation`] without it.
 pub const VALIDATE: &str = "validate";
 
 /// Announces a [`Validation`] between a page's head and its records. A record begins with the length of its key, which is never 0.

@@ -8,7 +8,7 @@ pub mod old_files;
 use crate::mutants::Mutant;
 
 /// The response header `INCARNATION/COMMIT`, both decimal, from *before* the node handled the request. The bodies of pages have no commit
-/// number, and that of a write includes its own changes. Older nodes do not send it.
+/// number, and that of a write includes its own changes.
 pub const COMMIT_HEADER: &str = "kv-commit";
 
 /// The incarnations that are remembered. The other nodes' records reveal an older one.

@@ -29,7 +29,7 @@ impl Pattern {
     fn draw(dice: &Dice, route: &str, is_aimed: bool) -> Self {
         use Pattern::{BurstAfter, PerMille, Sweep};
         match route {
-            "exchange" | "node?all_clear" if !is_aimed => PerMille(dice.pick(&[0, 0, 20, 100])),
+            "exchange" | "status" if !is_aimed => PerMille(dice.pick(&[0, 0, 20, 100])),
             _ if !is_aimed => dice.pick(&[PerMille(0), PerMille(50), PerMille(200), Sweep]),
             "exchange" if dice.one_in(2) => BurstAfter(dice.pick(&[2, 5, 20, 60]) + dice.below(3)),
             _ => dice.pick(&[PerMille(200), PerMille(400), Sweep]),

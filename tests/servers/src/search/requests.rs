@@ -5,6 +5,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use register::membership::NodeRequest;
+use register::message::NodeEnvelope;
 use virtual_time::kernel::{Sent, kernel};
 use virtual_time::network::Loss;
 use virtual_time::{ms, note, now};
@@ -66,7 +68,7 @@ pub fn black_out(world: &World, dice: &Dice, front: &Server) {
 pub fn install(world: Rc<World>, dice: Dice) {
     let mut late_arrivals = Vec::new();
     let saboteur = move |sent: Sent<'_>| {
-        let route = route_of(sent.bytes)?;
+        let route = route_of(&sent)?;
         let loss = world.failing.borrow_mut().loss(&dice, route, &sent);
         world.report.borrow_mut().count(format_args!("failed request to /internal/{route}"), loss.is_some());
         let mut loss = loss?;
@@ -96,8 +98,15 @@ pub fn uninstall() {
     kernel(|kernel| kernel.saboteur = None);
 }
 
-/// The route of a request that begins with these bytes. A parameter that names an action makes a route of its own.
-fn route_of(bytes: &[u8]) -> Option<&str> {
-    let mut parts = bytes.strip_prefix(b"POST /internal/")?.split(|byte| b" =".contains(byte));
-    str::from_utf8(parts.next()?).ok()
+/// The route of a request. A parameter that names an action makes a route of its own, and so do the frequent polls of a node's status.
+fn route_of<'a>(sent: &Sent<'a>) -> Option<&'a str> {
+    let mut parts = sent.bytes.strip_prefix(b"POST /internal/")?.split(|byte| b" =".contains(byte));
+    let route = str::from_utf8(parts.next()?).ok()?;
+    if route != "node" {
+        return Some(route);
+    }
+    let request = [sent.bytes, &sent.rest.concat()].concat();
+    let head_bytes = request.windows(4).position(|end| end == b"\r\n\r\n").expect("the head is sent at once") + 4;
+    let envelope: NodeEnvelope = postcard::from_bytes(&request[head_bytes..]).expect("the body is sent with its head");
+    Some(if envelope.request == NodeRequest::Status { "status" } else { route })
 }

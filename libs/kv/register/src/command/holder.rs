@@ -12,8 +12,8 @@ pub(super) struct StoredHolder {
     pub(super) token: Arc<str>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) owner: Option<Arc<str>>,
-    /// The state's own fence may rise above this one, to that of an acquisition that reached one node and was never chosen. Older programs
-    /// do not write it.
+    /// The state's own fence may rise above this one, to that of an acquisition that reached one node and was never chosen. Locks that
+    /// early releases have stored lack it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) fence: Option<u64>,
 }

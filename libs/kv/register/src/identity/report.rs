@@ -8,7 +8,7 @@ use crate::mutants::IdentityMutant;
 use crate::reconfiguration::Document;
 
 /// A random id per start of a node, never stored. It distinguishes two addresses of one node from two nodes with copies of the same files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ProcessId(pub u64);
 
 /// A node's response to an identity query.
@@ -16,8 +16,8 @@ pub struct ProcessId(pub u64);
 pub struct IdentityReport {
     /// None until a coordinator has assigned one.
     pub identity: Option<Identity>,
-    /// None if its release knows no identities.
-    pub process: Option<ProcessId>,
+    /// Its present run.
+    pub process: ProcessId,
     /// Its incarnation, and those that it remembers.
     pub status: NodeStatus,
     /// Its ring document; none until the ring changes.

@@ -13,8 +13,6 @@ use crate::reconfiguration::Document;
 pub enum Reached<'a> {
     /// No usable response.
     Nobody,
-    /// A node of a release that does not understand the request.
-    OldRelease,
     /// A node.
     Node(&'a IdentityReport),
 }
@@ -78,8 +76,8 @@ pub enum Mismatch {
 pub enum Verdict {
     /// Nothing new is known.
     Silent,
-    /// Use it, with requests for this identity; without one if its release knows none.
-    Use(Option<Identity>),
+    /// Use it, with requests for this identity.
+    Use(Identity),
     /// Use it once it has accepted this.
     Assign(Assignment),
     /// Send it nothing.
@@ -102,7 +100,7 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[IdentityRepor
     let names = ring.members().into_iter().map(|member| &member.name);
     let found = names.clone().zip(reached).filter_map(|(name, reached)| match reached {
         Reached::Node(report) => Some((name, *report)),
-        Reached::Nobody | Reached::OldRelease => None,
+        Reached::Nobody => None,
     });
     let addresses = Addresses {
         ring,
@@ -116,7 +114,6 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[IdentityRepor
     let cluster = members.map(|members| Cluster::new(&addresses, members, known));
     let verdict = |(name, reached): (&Arc<str>, &Reached<'_>)| match (reached, &cluster) {
         (Reached::Nobody, _) => Verdict::Silent,
-        (Reached::OldRelease, _) => Verdict::Use(None),
         (Reached::Node(report), Ok(cluster)) => cluster.verdict(name, report),
         (Reached::Node(report), Err(_)) if report.has_left() => Verdict::Reject(Mismatch::Removed),
         (Reached::Node(report), Err(why)) => {
@@ -231,13 +228,12 @@ impl<'a> Cluster<'a> {
         }
         let identity = Identity { cluster: self.id, name: Some(Arc::clone(name)) };
         if report.identity.as_ref() == Some(&identity) {
-            return Verdict::Use(Some(identity));
+            return Verdict::Use(identity);
         }
         let mismatch =
             if report.status.is_unused() { self.check_unused(name, report) } else { self.check_used(name, report) };
         match mismatch {
             Err(mismatch) => Verdict::Reject(mismatch),
-            Ok(()) if report.process.is_none() => Verdict::Use(None),
             Ok(()) => Verdict::Assign(Assignment {
                 identity,
                 replaces: report.identity.clone(),
@@ -274,7 +270,7 @@ impl<'a> Cluster<'a> {
             Some(own) if own == name => Ok(()),
             Some(own) if ring.has_member(own) => Err(Mismatch::OtherNode(Arc::clone(own))),
             Some(_) if is_adopting => self.check_name_is_free(name, report),
-            // A coordinator of an older release has renamed it.
+            // Its stored name is out of date, because a release without identities has renamed it in the ring.
             Some(_) if is_remembered && has_our_ring => Ok(()),
             Some(own) => Err(Mismatch::UnlistedName(Arc::clone(own))),
             None if may_take_name_unchecked(is_remembered) => Ok(()),

@@ -11,7 +11,7 @@ const EPOCH: Epoch = Epoch(1);
 
 fn empty(incarnation: u64) -> IdentityReport {
     let mut report = IdentityReport::default();
-    (report.process, report.status.incarnation) = (Some(ProcessId(incarnation)), incarnation);
+    (report.process, report.status.incarnation) = (ProcessId(incarnation), incarnation);
     report
 }
 

@@ -9,7 +9,7 @@ use crate::state::State;
 
 /// A request to an acceptor about one key. Each is served by one durable transaction.
 ///
-/// Variants are encoded by index. Add new ones at the end, so that an older node rejects them instead of misreading them.
+/// Variants are encoded by index. Add new ones at the end, so that a node of the last release rejects them instead of misreading them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Request {
     /// Return the accepted state.

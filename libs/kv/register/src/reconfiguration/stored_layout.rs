@@ -4,7 +4,6 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::document::{Layout, Member};
-use crate::mutants::ScriptedMutant;
 
 /// More copies than a ring can have nodes.
 pub const ZONES_MARK: usize = 1_000;
@@ -16,12 +15,9 @@ struct StoredLayout {
     rf: usize,
 }
 
-/// Rule: a ring with zones is stored with 1000 added to its `rf`, which is more copies than nodes, so that releases without zones reject
-/// it. Otherwise such a kvfront would accept the document, and look for keys on the wrong nodes.
-///
-/// It would hash the zones as part of the seats. Earlier kvstores only pass the number on.
+/// A ring with zones is stored and sent with 1000 added to its `rf`. The documents that 0.1.3 has stored have that form.
 fn mark_of(ring: &Layout) -> usize {
-    if ring.has_zones() && !ScriptedMutant::ZonesUnmarked.is_active() { ZONES_MARK } else { 0 }
+    if ring.has_zones() { ZONES_MARK } else { 0 }
 }
 
 impl Serialize for Layout {
@@ -35,8 +31,7 @@ impl<'de> Deserialize<'de> for Layout {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let StoredLayout { nodes, rf } = StoredLayout::deserialize(deserializer)?;
         let mut ring = Self { nodes, rf };
-        let unmarked =
-            || D::Error::custom("a ring with zones lacks the mark that keeps earlier releases from using it");
+        let unmarked = || D::Error::custom("a ring with zones lacks the mark in its rf");
         ring.rf = rf.checked_sub(mark_of(&ring)).ok_or_else(unmarked)?;
         Ok(ring)
     }

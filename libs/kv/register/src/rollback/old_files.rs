@@ -6,11 +6,7 @@ mod tests;
 use super::KnownCommits;
 use crate::membership::{self, DropRecords, Epoch, NodeDecision, NodeRequest, NodeStatus, Standing};
 
-/// For kvfronts of 0.1.2: the response header with [`Files::start_commit`], in decimal.
-pub const START_COMMIT_HEADER: &str = "kv-start-commit";
-
-/// What a node with old files does instead of a refill. It amends a request, as its query string. An older node ignores it, and the request
-/// alone is safe too.
+/// What a node with old files does instead of a refill. It amends a request, as its query string. The request alone is safe too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Amendment {
     /// To [`NodeRequest::Refill`], which cannot finish yet: stop serving, and keep the incarnation.
@@ -90,7 +86,7 @@ pub struct Files {
     pub commit: u64,
     /// See [`NodeStatus::standing`].
     pub standing: Standing,
-    /// The commit number that the node found at its start. Older nodes do not report it.
+    /// The commit number that the node found at its start. The reply to an envelope does not have it.
     pub start_commit: Option<u64>,
 }
 

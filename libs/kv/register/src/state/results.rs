@@ -1,9 +1,9 @@
 //! The results of increments in a lineage.
 //!
 //! A result is an entry of [`Lineage::changes`] right before its change. Its ballot has the change's time and incarnation 0, which no
-//! coordinator has, and its id holds the bits of the value. Programs that predate increments take it for one more change: they decode,
-//! hash, store and pass it on exactly as newer ones do. When they shorten a lineage, a result goes before its change or together with it,
-//! so it is lost at worst, and never attached to another change.
+//! coordinator has, and its id holds the bits of the value. Releases without increments took it for one more change, and may have
+//! shortened stored lineages. A result then went before its change or together with it, so it is lost at worst, and never attached to
+//! another change.
 
 use super::{Lineage, RESULT_INCARNATION, RequestId, is_result};
 use crate::paxos::ballot::Ballot;

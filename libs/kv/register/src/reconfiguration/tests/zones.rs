@@ -1,7 +1,6 @@
 //! The weight of nodes, and the stored form of a ring with zones.
 
 use super::{ORIGIN, layout, seen, voting};
-use crate::mutants::{ScriptedMutant, inject_scripted};
 use crate::reconfiguration::{Document, Layout, Member, Obstacle, Phase};
 use crate::reconfiguration::{Zones, split_zone};
 
@@ -88,23 +87,12 @@ fn a_change_begins_without_a_zone_that_both_rings_can_spare() {
     }
 }
 
-/// A ring as every earlier release reads it.
-#[derive(serde::Serialize, serde::Deserialize)]
-struct EarlierLayout {
-    nodes: Vec<Member>,
-    rf: usize,
-}
-
 #[test]
-fn an_earlier_release_rejects_a_ring_with_zones_and_passes_it_on_unchanged() {
-    for (mutant, is_rejected) in [(Some(ScriptedMutant::ZonesUnmarked), false), (None, true)] {
-        inject_scripted(mutant);
-        let ring = zoned("ab cd ef", 2);
-        let earlier: EarlierLayout = serde_json::from_str(&serde_json::to_string(&ring).unwrap()).unwrap();
-        assert_eq!(earlier.rf > earlier.nodes.len(), is_rejected);
-        let passed_on: Layout = serde_json::from_str(&serde_json::to_string(&earlier).unwrap()).unwrap();
-        assert_eq!(passed_on, ring);
-    }
+fn a_ring_with_zones_is_stored_with_a_mark() {
+    let ring = zoned("ab cd ef", 2);
+    let stored = serde_json::json!({"nodes": ring.nodes, "rf": 1_002});
+    assert_eq!(serde_json::to_value(&ring).unwrap(), stored);
+    assert_eq!(serde_json::from_value::<Layout>(stored).unwrap(), ring);
     let unmarked = serde_json::json!({"nodes": zoned("a b c", 2).nodes, "rf": 2});
     assert!(serde_json::from_value::<Layout>(unmarked).is_err());
 }

@@ -8,7 +8,7 @@ use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::scan::Partitions;
 use crate::state::{Key, State};
 
-/// The route. A node of a release that does not copy responds with 404.
+/// The route.
 pub const PATH: &str = "/internal/refill";
 
 /// One step of a refill.
@@ -27,7 +27,7 @@ pub struct RefillRequest {
 /// Variants are encoded by index, so add new ones at the end.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Step {
-    /// Do nothing. The response shows that the node knows this route.
+    /// Do nothing. A kvfront of 0.1.3 sends it before it copies.
     Probe,
     /// To a voting node: store this [bar](super::with_bar). Returns its [status](crate::membership::NodeStatus).
     Bar(Ballot),

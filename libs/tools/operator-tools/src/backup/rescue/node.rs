@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use anyhow::{Context as _, ensure};
 use cold::ColdSort;
 use http_client::{Client, Response, StatusCode};
+use kv_api::NodeReport;
 use register::damage::{DamageReply, DamageRequest, DamageStatus, LIST_DAMAGED};
-use register::identity::IDENTITY_HEADER;
+use register::identity::Identity;
 use register::membership::NodeStatus;
 use register::message::{List, PageReply, PageRequest, RingReply, RingRequest};
 use register::{Epoch, HlcTime, Key};
@@ -32,8 +33,13 @@ enum Failure {
         "{0}: {1}. --from-nodes needs the installation's secret (SECRET_FILE), not an API_KEY, and with TLS the certificate of kvfront"
     )]
     Denied(StatusCode, String),
-    #[error("it does not respond like a kvstore of 2026-12-28 or later ({0}); expected a node's URL, not kvfront's")]
+    #[error("it does not respond like a kvstore ({0}); expected a node's URL, not kvfront's")]
     NoKvstore(String),
+    #[error(
+        "the response lacks the header kv-report: the kvstore is of release 0.1.2 or older, or a proxy drops the header. Start this \
+         release's kvstore on its files"
+    )]
+    NoReport,
     #[error("{0}: {1}")]
     Rejected(StatusCode, String),
 }
@@ -66,9 +72,7 @@ impl Node {
             adoption: None,
         };
         let response = self.send("ring", request).await.with_context(|| self.context())?;
-        let identity = response.headers().get(IDENTITY_HEADER);
-        let identity = identity.and_then(|value| value.to_str().ok()?.parse().ok());
-        let reply: RingReply = decode(response).await.with_context(|| self.context())?;
+        let (reply, identity) = decode_ring(response).await.with_context(|| self.context())?;
         Ok(Survivor {
             url: self.url.clone(),
             identity,
@@ -84,8 +88,6 @@ impl Node {
         let request = |clock| DamageRequest { clock, sender: self.sender, epoch, abstain: None, after: None, limit: 1 };
         match async { decode::<DamageReply>(self.send("damage", request).await?).await }.await {
             Ok(reply) => return reply.status,
-            // An older release lacks the route.
-            Err(Failure::NoKvstore(_)) => {}
             Err(error) => screen::complain(&format!("warning: {} does not report its damage: {error}", self.url)),
         }
         DamageStatus::default()
@@ -123,6 +125,16 @@ impl Node {
 async fn decode<T: DeserializeOwned>(response: Response) -> Result<T, Failure> {
     let body = response.bytes().await.map_err(Failure::Unreachable)?;
     postcard::from_bytes(&body).map_err(|error| Failure::NoKvstore(error.to_string()))
+}
+
+/// The reply to a ring call, and the identity in its report. The body comes first, so that a foreign server is not called an old kvstore.
+async fn decode_ring(response: Response) -> Result<(RingReply, Option<Identity>), Failure> {
+    let report = response.headers().get(NodeReport::HEADER).cloned();
+    let reply = decode(response).await?;
+    let invalid = |error: &dyn std::fmt::Display| Failure::NoKvstore(format!("{}: {error}", NodeReport::HEADER));
+    let report = serde_json::from_slice::<NodeReport>(report.ok_or(Failure::NoReport)?.as_bytes());
+    let identity = report.map_err(|error| invalid(&error))?.identity.map(|text| text.parse::<Identity>());
+    Ok((reply, identity.transpose().map_err(|error| invalid(&error))?))
 }
 
 /// A page, and the damaged keys that follow it if there are any.
