@@ -73,7 +73,6 @@ const live = (values = {}) => `#live?${new URLSearchParams(values)}`;
 /** The order of a lost parcel, as people know it. */
 export const orderName = (alert) => alert.reference ?? shortId(alert.delivery_id);
 
-/** An older gateway sends no severity. */
 const severityOf = (alerts) => (alerts.every(({ severity }) => severity === "warning") ? "warning" : "critical");
 
 function sentence(alert, trouble) {

@@ -78,7 +78,7 @@ export class ChangePanel {
     );
     byId("change-steps").append(...this.steps);
     translate(this.root);
-    /** kvfront's status of the ring. An older kvfront and etcd have none. */
+    /** kvfront's status of the ring. etcd has none. */
     this.change = null;
     /** The row of `/chaos` whose `join` or `leave` is under way or has failed. */
     this.asked = null;

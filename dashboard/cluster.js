@@ -138,7 +138,6 @@ function showEngine({ engine, nodes, alarms = [] }) {
 
 function showKv({ says }) {
   if (!says) return;
-  says.engine ??= "kvstore"; // an older kvfront
   const inRing = new Map(says.change?.nodes.map((node) => [node.name, node]));
   const nodes = says.nodes.map((node) => ({ ...node, shown: shownState(node), inRing: inRing.get(node.name) }));
   // A joining node counts for nothing yet, so nothing is missing without it.

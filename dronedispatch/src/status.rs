@@ -223,6 +223,7 @@ mod tests {
         let part = |phase: &str, waiting_for: Option<&str>| {
             let ring = json!({
                 "number": 2, "phase": phase, "rf": 2, "nodes": [], "keys_left": 70, "waiting_for": waiting_for, "tidying": false,
+                "zones": {},
             });
             describe_change(&serde_json::from_value(ring).unwrap())
         };

@@ -71,11 +71,6 @@ impl Assets {
         });
         Self { files: files.collect(), version }
     }
-
-    /// `FOLDER/NAME` is also found as `FOLDER-NAME`, its address in releases without folders.
-    fn find(&self, name: &str) -> Option<&Asset> {
-        self.files.get(name).or_else(|| self.files.get(name.replacen('-', "/", 1).as_str()))
-    }
 }
 
 /// The pages with a map, as this gateway serves them.
@@ -135,9 +130,9 @@ pub(crate) fn escaped(text: &str) -> String {
 /// The file at `NAME` or `VERSION/NAME`, or 304 when the browser has it already. A path with another version comes
 /// from a page that another release sent. It gets the current file, which must not be cached.
 pub(crate) fn file(path: &str, request: &HeaderMap) -> Response {
-    let found = ASSETS.find(path).map(|asset| (asset, REVALIDATE)).or_else(|| {
+    let found = ASSETS.files.get(path).map(|asset| (asset, REVALIDATE)).or_else(|| {
         let (version, name) = path.split_once('/')?;
-        Some((ASSETS.find(name)?, if version == ASSETS.version { IMMUTABLE } else { REVALIDATE }))
+        Some((ASSETS.files.get(name)?, if version == ASSETS.version { IMMUTABLE } else { REVALIDATE }))
     });
     match found {
         Some((asset, cache_control)) => respond(asset, request, cache_control, HeaderValue::from_static(POLICY)),
@@ -165,11 +160,9 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_a_folder_keeps_its_released_address() {
+    fn a_file_in_a_folder_is_found_with_and_without_a_version() {
         let tag = |path: &str| file(path, &HeaderMap::new()).headers()[ETAG].clone();
-        for path in ["webhooks-form-words.js", "0123/webhooks-form-words.js", "0123/webhooks/form-words.js"] {
-            assert_eq!(tag(path), tag("webhooks/form-words.js"), "{path}");
-        }
+        assert_eq!(tag("0123/webhooks/form-words.js"), tag("webhooks/form-words.js"));
         assert_ne!(tag("webhooks/api.js"), tag("api.js"), "a folder is not a version");
     }
 

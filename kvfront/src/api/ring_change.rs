@@ -174,7 +174,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
             _ => None,
         },
         began_at_ms: (document.number > 1).then_some(document.began_unix_ms),
-        zones: Some(nodes_by_zone(&document.ring.nodes)),
+        zones: nodes_by_zone(&document.ring.nodes),
         next_zones: next.map(|next| nodes_by_zone(&next.nodes)),
     }
 }

@@ -17,7 +17,8 @@ type Exchange = (Method, u16, Value);
 
 fn ring(method: Method, number: u64, role: Option<&str>) -> Exchange {
     let node = role.map(|role| json!({"name": FOURTH_KVSTORE, "url": "", "role": role, "up": true, "share": 0}));
-    let status = json!({"number": number, "phase": "settled", "rf": 2, "nodes": node.as_slice(), "tidying": false});
+    let status =
+        json!({"number": number, "phase": "settled", "rf": 2, "nodes": node.as_slice(), "tidying": false, "zones": {}});
     (method, 200, status)
 }
 

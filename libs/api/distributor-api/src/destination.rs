@@ -14,7 +14,7 @@ use crate::health::DeliveryHealth;
 use crate::options::{
     PEM_MAX, RateLimit, RateLimitChange, TransformConfig, not_null, null_as_empty, removable, removable_object,
 };
-use crate::ownership::{CreatedBy, unnamed_tenant};
+use crate::ownership::CreatedBy;
 use crate::schema::{Date, Endpoint, FurtherUrls, HeadersChange, Lines, Method, Name, Url, WebhookSecret};
 use crate::values::{Creator, DestinationId, DistributionId, LIMIT_MAX, TEXT_MAX};
 
@@ -263,10 +263,7 @@ pub struct DestinationSummary {
     /// Deliveries that arrived.
     pub usage_count: u64,
     pub tags: Vec<String>,
-    // The command line may talk to a release that does not record creators.
-    #[serde(default)]
     pub creator: Creator,
-    #[serde(default = "unnamed_tenant")]
     pub tenant: TenantId,
     /// Null in an open installation, for rows of older releases, and for a customer if the key is the staff's.
     pub created_by: Option<CreatedBy>,

@@ -32,8 +32,3 @@ pub struct ListQuery {
     #[schemars(range(min = 0))]
     pub offset: Option<i64>,
 }
-
-/// For the responses of a release that names no tenant, which the command line may get.
-pub(crate) fn unnamed_tenant() -> TenantId {
-    TenantId::new("")
-}

@@ -115,10 +115,8 @@ pub struct RingStatus {
     /// The documents of that change that this kvfront has taken since it started, oldest first. At most the first and the 31 newest.
     #[serde(default)]
     pub phases: Vec<PhaseSeen>,
-    /// The nodes of each availability zone in the settled ring; empty without zones. Missing from a release that has none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "NodesByZone")]
-    pub zones: Option<NodesByZone>,
+    /// The nodes of each availability zone in the settled ring; empty without zones.
+    pub zones: NodesByZone,
     /// The same in the next ring; missing while settled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "NodesByZone")]
@@ -126,24 +124,17 @@ pub struct RingStatus {
 }
 
 impl RingStatus {
-    /// The zones of the settled ring.
-    #[must_use]
-    pub fn settled_zones(&self) -> &NodesByZone {
-        static NONE: NodesByZone = NodesByZone::new();
-        self.zones.as_ref().unwrap_or(&NONE)
-    }
-
     /// The zones of the next ring, or else of the settled one.
     #[must_use]
     pub fn goal_zones(&self) -> &NodesByZone {
-        self.next_zones.as_ref().unwrap_or_else(|| self.settled_zones())
+        self.next_zones.as_ref().unwrap_or(&self.zones)
     }
 
     /// A node's zone in the settled ring, or that of a joining node in the next one.
     #[must_use]
     pub fn zone_of(&self, name: &str) -> Option<&str> {
         let is_joining = (self.nodes.iter()).any(|node| node.name == name && node.role == NodeRole::Joining);
-        zone_in(if is_joining { self.goal_zones() } else { self.settled_zones() }, name)
+        zone_in(if is_joining { self.goal_zones() } else { &self.zones }, name)
     }
 }
 

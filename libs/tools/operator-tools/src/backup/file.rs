@@ -1,8 +1,8 @@
 //! The file of a backup: JSON Lines.
 //!
 //! A header, the services' rows in pages, one line for each key, and a trailer with the count of the keys and a checksum. A file without
-//! rows has format 1, which older programs read too. With rows it has format 2, and the checksum includes the header. The
-//! backup of a prefix is like format 2 without rows. It has format 3, so that older programs do not take it for a whole backup.
+//! rows has format 1. With rows it has format 2, and the checksum includes the header. The
+//! backup of a prefix is like format 2 without rows. It has format 3, so that it is never taken for a whole backup.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -35,7 +35,7 @@ struct Header {
     services: BTreeMap<Service, usize>,
     #[serde(rename = "prefix", default, skip_serializing_if = "Scope::is_whole")]
     scope: Scope,
-    /// It was read without a quorum. Older programs ignore this.
+    /// It was read without a quorum.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     rescued: bool,
 }

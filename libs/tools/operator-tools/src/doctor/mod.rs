@@ -13,7 +13,6 @@ mod installation;
 mod location;
 mod machine;
 mod nodes;
-mod older_servers;
 mod port_conflicts;
 mod scope;
 mod security;

@@ -8,8 +8,8 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use service::origin_check::leads_here;
 
+use super::clock;
 use super::finding::Finding;
-use super::{clock, older_servers};
 use crate::gateway::Gateway;
 use crate::ring::damage::{Problem, RUNBOOK, problems};
 use crate::ring::preview::describe_zones;
@@ -55,7 +55,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
         if let Some(error) = node["error"].as_str()
-            && let Some(advice) = older_servers::code(node["code"].as_str(), Some(error)).and_then(clock::advice)
+            && let Some(advice) = node["code"].as_str().and_then(clock::advice)
         {
             findings.push(Finding::ill("clock", format!("{name}: {error}"), advice));
             continue;
@@ -71,7 +71,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         findings.extend(damage(node, name));
         findings.extend(rollback(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
-        // Older kvfronts report a slow node as behind. One that really is behind rejects their messages.
+        // A slow response can make a node look behind. One that really is behind rejects kvfront's messages.
         if ahead_ms > CLOCK_SKEW_MAX_MS || ahead_ms < -CLOCK_SKEW_MAX_MS && node["clock_refusals"] != 0 {
             findings.push(Finding::ill(
                 "clock",
@@ -103,7 +103,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
 
 /// Whether the ring has availability zones, and serves every key without the nodes that do not vote.
 fn tolerates_by_zones(ring: &RingStatus) -> bool {
-    !ring.settled_zones().is_empty() && Tolerance::of(ring).tolerates(|name| is_absent(ring, name))
+    !ring.zones.is_empty() && Tolerance::of(ring).tolerates(|name| is_absent(ring, name))
 }
 
 /// The zones that are down, except those with a node that is leaving, which gets other advice.
@@ -125,7 +125,7 @@ fn zone_outage(zone: &str, names: &[String], nodes: &[Value]) -> Finding {
 }
 
 fn zones(ring: &RingStatus) -> Option<Finding> {
-    let (zones, tolerated) = (describe_zones(ring.settled_zones()), Tolerance::of(ring).describe());
+    let (zones, tolerated) = (describe_zones(&ring.zones), Tolerance::of(ring).describe());
     let found = format!("availability zones {zones}; with all nodes up, it tolerates {tolerated}");
     (!zones.is_empty()).then(|| Finding::ok("ring", found))
 }
@@ -156,7 +156,6 @@ pub(super) fn has_local(cluster: &Value, service: &str, port: u16) -> bool {
     })
 }
 
-/// `None` for a kvfront of an older release.
 fn ring_of(cluster: &Value) -> Option<RingStatus> {
     RingStatus::deserialize(&cluster["change"]).ok()
 }
@@ -228,7 +227,7 @@ fn rollback(node: &Value, name: &str) -> Option<Finding> {
     ))
 }
 
-/// A finding for a node whose disk or link is slow. Older kvfronts do not report that.
+/// A finding for a node whose disk or link is slow.
 fn slowness(node: &Value, name: &str) -> Option<Finding> {
     let (what, advice) = match node["slow"].as_str().filter(|_| node["state"] != "down")? {
         "disk" => ("disk of", SLOW_DISK_ADVICE),

@@ -20,7 +20,7 @@ use super::finding::Finding;
 use super::location::Location;
 use super::machine::Container;
 use super::scope::{self, Scope};
-use super::{clock, nodes, older_servers};
+use super::{clock, nodes};
 use crate::gateway;
 use crate::ports::{self, Port};
 
@@ -152,12 +152,6 @@ struct Check {
     last_success_sec_ago: Option<f64>,
     error: Option<String>,
     code: Option<String>,
-}
-
-impl Check {
-    fn code(&self) -> Option<&str> {
-        older_servers::code(self.code.as_deref(), self.error.as_deref())
-    }
 }
 
 impl Probes {
@@ -526,14 +520,13 @@ async fn accepts_only_restore(client: &http_client::Client, base: &str) -> bool 
         return false;
     };
     response.headers().contains_key(RESTORE_ONLY_HEADER)
-        || (response.bytes().await).is_ok_and(|body| older_servers::accepts_only_restore(&body))
 }
 
 impl Ready {
     /// The error of a check's last round, with its code. A ready service can have one too.
     pub(super) fn error_of(&self, check: &str) -> Option<(&str, Option<&str>)> {
         let check = self.checks.get(check)?;
-        Some((check.error.as_deref()?, check.code()))
+        Some((check.error.as_deref()?, check.code.as_deref()))
     }
 
     /// The checks that have an error or have stalled, and the reason.
@@ -546,7 +539,7 @@ impl Ready {
 
     pub(super) fn unready(&self) -> Unready {
         let failing = self.checks.iter().filter(|(_, check)| !check.ok);
-        let codes = failing.clone().filter_map(|(_, check)| check.code().map(str::to_owned));
+        let codes = failing.clone().filter_map(|(_, check)| check.code.clone());
         let lines: Vec<_> =
             failing.map(|(name, check)| format!("{name} ({})", check.error.as_deref().unwrap_or("not yet"))).collect();
         let reason = if lines.is_empty() { self.status.clone() } else { lines.join(", ") };

@@ -30,7 +30,7 @@ fn all_ready_but(changed: &[(&'static str, ProbeResult)]) -> Vec<(&'static str, 
     ALL.iter().map(|name| (*name, result(name))).collect()
 }
 
-/// The response of a service with one failing check. Servers up to 0.1.1 send no code.
+/// The response of a service with one failing check.
 fn not_ready(check: &str, code: Option<&str>, error: &str) -> ProbeResult {
     let body = json!({"status": "not ready", "checks": {check: {"ok": false, "error": error, "code": code}}});
     ProbeResult::NotReady(serde_json::from_value::<Ready>(body).unwrap().unready())
@@ -88,8 +88,8 @@ fn a_blocked_service_names_its_failing_dependency() {
 fn a_clock_that_was_set_back_is_blamed_instead_of_the_settings() {
     let error =
         "the node's clock was set back, and its versions are 3600 s ahead of it; that ends at 2027-01-15T09:00:00Z";
-    let results = all_ready_but(&[("kvfront", not_ready("quorum", Some("failed"), error))]);
-    let cluster = json!({"nodes": [{"name": "a", "up": false, "error": error, "clock_ahead_ms": 3_600_000}]});
+    let results = all_ready_but(&[("kvfront", not_ready("quorum", Some("clock_set_back"), error))]);
+    let cluster = json!({"nodes": [{"name": "a", "up": false, "error": error, "code": "clock_set_back", "clock_ahead_ms": 3_600_000}]});
     let mut findings = Probes::with(&results, Vec::new(), Some(cluster)).findings();
     findings.retain(|finding| finding.state != State::Ok);
     assert_eq!(findings.len(), 2, "{findings:?}");
@@ -189,7 +189,7 @@ fn a_dead_node_may_be_replaced_only_while_the_others_vote() {
 #[test]
 fn only_a_clock_that_causes_rejections_is_blamed() {
     let message = "this node's clock is 0.8 s ahead of that of its coordinators";
-    let results = all_ready_but(&[("kvstore_a", not_ready("clock", None, message))]);
+    let results = all_ready_but(&[("kvstore_a", not_ready("clock", Some("clock_ahead"), message))]);
     for (ahead_ms, rejections, is_blamed) in
         [(-800, 0, false), (0, 0, false), (0, 3, false), (800, 3, true), (-800, 3, true)]
     {
@@ -307,7 +307,7 @@ fn the_text_output_shows_the_advice() {
 #[test]
 fn a_disk_that_hangs_is_not_taken_for_a_lost_one() {
     let message = "a commit has been running for 3.2s";
-    let results = all_ready_but(&[("kvstore_a", not_ready("storage", None, message))]);
+    let results = all_ready_but(&[("kvstore_a", not_ready("storage", Some("disk_hanging"), message))]);
     let findings = Probes::with(&results, Vec::new(), None).findings();
     let node = of(&findings, "kvstore_a");
     assert!(node.found.contains("its disk hangs") && !node.advice.contains("lost"), "{node:?}");

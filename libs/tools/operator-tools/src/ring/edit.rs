@@ -230,7 +230,7 @@ fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
         if is_unconfirmed(ring) {
             return unconfirmed(ring, &format!("{word:?} is not"));
         }
-        if let Some(nodes) = ring.settled_zones().get(word.trim()) {
+        if let Some(nodes) = ring.zones.get(word.trim()) {
             let nodes = nodes.join(", ");
             return Failure::Rejected(format!(
                 "{word:?} is an availability zone; the names of nodes are expected, such as its {nodes}"
@@ -243,7 +243,7 @@ fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
 
 /// kvfront would take a present name for that node at another address, and not for a new node.
 fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
-    let is_zone = |name: &str| ring.settled_zones().contains_key(name);
+    let is_zone = |name: &str| ring.zones.contains_key(name);
     if let (Some(zone), Some(name)) = (&new.zone, &new.name)
         && is_zone(name)
         && !is_zone(zone)

@@ -80,7 +80,7 @@ fn outcome(begun: &RingStatus, now: &RingStatus) -> Option<Outcome> {
     if now.began_at_ms != begun.began_at_ms {
         // Between two polls another change has begun, so only the ring itself tells what became of this one.
         let is_reached = names_without(now, NodeRole::Joining) == names_without(begun, NodeRole::Leaving)
-            && now.settled_zones() == begun.goal_zones()
+            && now.zones == *begun.goal_zones()
             && now.rf == begun.next_rf.unwrap_or(begun.rf);
         return Some(if is_reached { Outcome::Completed } else { Outcome::Superseded });
     }

@@ -41,8 +41,6 @@ pub(super) struct Survey {
     pub(super) status: RingStatus,
     /// Why one of them cannot take part in a change.
     pub(super) unable: Option<String>,
-    /// The URL of one whose release has no availability zones.
-    pub(super) without_zones: Option<String>,
 }
 
 /// The kvfronts of `--url`. Requests go to the same one until it fails.
@@ -75,8 +73,6 @@ impl Kvfronts {
     /// Asks all kvfronts, and continues with the first one that has the newest status.
     pub(super) async fn survey(&mut self) -> Result<Survey, Failure> {
         let results = join_all(self.urls.iter().map(|url| self.status_at(url))).await;
-        let is_older = |result: &Result<RingStatus, Miss>| result.as_ref().is_ok_and(|status| status.zones.is_none());
-        let without_zones = results.iter().position(is_older).map(|index| self.urls[index].clone());
         let (mut newest, mut misses) = (None::<RingStatus>, Vec::new());
         for (index, result) in results.into_iter().enumerate() {
             match result {
@@ -88,7 +84,7 @@ impl Kvfronts {
         if let Some(status) = newest {
             let unable = misses.iter().find(|miss| matches!(miss, Miss::Unable(_)));
             let unable = unable.map(Miss::to_string);
-            return Ok(Survey { status, unable, without_zones });
+            return Ok(Survey { status, unable });
         }
         if let Some(rejection) = misses.iter().find(|miss| matches!(miss, Miss::Rejected(_))) {
             return Err(Failure::Rejected(rejection.to_string()));
@@ -188,16 +184,12 @@ impl Kvfronts {
         #[derive(Deserialize)]
         #[serde(rename_all = "lowercase")]
         enum Engine {
-            Kvstore,
             Etcd,
         }
         let cluster = async { self.client.get(format!("{url}/cluster")).send().await?.json::<Cluster>().await };
         match cluster.await.map(|cluster| cluster.engine) {
             Ok(Engine::Etcd) => Miss::Rejected(format!(
                 "{url} keeps its keys in etcd, which has no ring; change its members with `etcdctl member`"
-            )),
-            Ok(Engine::Kvstore) => Miss::Unable(format!(
-                "{url} is a kvfront of an older release, which cannot do this; upgrade all kvstores and kvfronts first"
             )),
             Err(_) => Miss::Unable(format!("{said}; a kvfront of this release is expected there (--url)")),
         }

@@ -275,14 +275,9 @@ impl Session<'_> {
 
     async fn change(&mut self, edit: &Edit, waiting: Waiting) -> Result<Report, Failure> {
         let survey = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey()).await?;
-        // The nodes would reject an older kvfront from the first step of the change on.
+        // A wrong URL must be corrected first, because the change may be followed through any of them.
         if let Some(why) = survey.unable {
             return Err(Failure::Unavailable(why));
-        }
-        if let Some(url) = survey.without_zones.filter(|_| edit.names_zones() || waiting.dry_run) {
-            return Err(Failure::Unavailable(format!(
-                "{url} is a kvfront of an older release, which has no availability zones and no --dry-run; upgrade all kvfronts first"
-            )));
         }
         let before = survey.status;
         let begun = if edit.is_under_way(&before) && !waiting.dry_run {
@@ -294,7 +289,7 @@ impl Session<'_> {
             }
             let lowered = wanted.tolerance().and_then(|then| tolerance::lowered(&before, &then));
             // The names do not show what a change of zones moves or risks.
-            if waiting.dry_run || edit.names_zones() || !before.settled_zones().is_empty() {
+            if waiting.dry_run || edit.names_zones() || !before.zones.is_empty() {
                 let (body, kvfronts) = (wanted.body(), &mut self.kvfronts);
                 let request = requests::preview(kvfronts, &body, self.patience);
                 let preview = unless_stopped(self.shutdown, Failure::NotBegun, request).await?;

@@ -71,7 +71,7 @@ pub(super) fn warnings(before: &RingStatus, preview: &RingPreview) -> Vec<String
 /// A misspelt zone is a valid one, and its nodes would get copies of the same keys as those beside them. The names cannot show that, because
 /// real zones differ in one letter too. So this names the zones that are new and either small or added to others.
 fn possible_typos(before: &RingStatus, zones: &NodesByZone) -> Option<String> {
-    let (present, largest) = (before.settled_zones(), zones.values().map(Vec::len).max()?);
+    let (present, largest) = (&before.zones, zones.values().map(Vec::len).max()?);
     let is_suspect = |(zone, nodes): &(&String, &Vec<String>)| {
         !present.contains_key(*zone) && (!present.is_empty() || nodes.len() < largest)
     };

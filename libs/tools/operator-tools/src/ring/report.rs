@@ -98,8 +98,8 @@ impl Report {
 
     pub(super) fn after(outcome: Outcome, before: &RingStatus, status: RingStatus) -> Self {
         let outcome = Some(outcome);
-        let keeps_settings = before.settled_zones() != status.settled_zones()
-            && (backends(before), before.rf) == (backends(&status), status.rf);
+        let keeps_settings =
+            before.zones != status.zones && (backends(before), before.rf) == (backends(&status), status.rf);
         Self { outcome, keeps_settings, ..Self::of(status) }.and_nodes_of(before)
     }
 
@@ -169,7 +169,7 @@ impl Report {
             None => "Old copies are being dropped in the background.".to_owned(),
         });
         let first = format!("ring {number}, RF {rf}: settled{last}");
-        let zones = (!status.settled_zones().is_empty())
+        let zones = (!status.zones.is_empty())
             .then(|| format!("With all nodes up, it tolerates {}.", Tolerance::of(status).describe()));
         [first].into_iter().chain(zones).chain(tidying).collect()
     }
@@ -206,7 +206,7 @@ impl Report {
         };
         let rows: Vec<_> = self.status.nodes.iter().map(row).collect();
         let mut columns = vec!["node", "zone", "url", "role", "state", "records", "share"];
-        let has_zones = !self.status.settled_zones().is_empty() || !self.status.goal_zones().is_empty();
+        let has_zones = !self.status.zones.is_empty() || !self.status.goal_zones().is_empty();
         columns.retain(|column| has_zones || *column != "zone");
         screen::table(&rows, &columns)
     }

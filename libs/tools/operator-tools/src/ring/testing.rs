@@ -49,7 +49,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> RingStatus {
         last_change: (number > 1 && !is_changing).then_some(ChangeEnd::Completed),
         began_at_ms: (number > 1).then_some(1_000),
         phases: Vec::new(),
-        zones: Some(zones_without('+')),
+        zones: zones_without('+'),
         next_zones: is_changing.then(|| zones_without('-')),
     }
 }

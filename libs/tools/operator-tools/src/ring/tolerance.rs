@@ -22,7 +22,7 @@ impl<'a> Tolerance<'a> {
     /// That of the settled ring.
     pub(crate) fn of(status: &'a RingStatus) -> Self {
         let names = members(status).map(|node| node.name.as_str());
-        Self::new(names.collect(), status.settled_zones(), status.rf)
+        Self::new(names.collect(), &status.zones, status.rf)
     }
 
     pub(crate) fn tolerates(&self, is_missing: impl Fn(&str) -> bool) -> bool {
@@ -71,7 +71,7 @@ fn absent(status: &RingStatus) -> Vec<String> {
 
 /// The zones of the settled ring whose nodes are all down.
 pub(crate) fn down_zones(status: &RingStatus) -> NodesByZone {
-    let mut zones = status.settled_zones().clone();
+    let mut zones = status.zones.clone();
     zones.retain(|_, names| members(status).all(|node| !node.up || !names.contains(&node.name)));
     zones
 }

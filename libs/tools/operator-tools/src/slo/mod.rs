@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args as ClapArgs, ValueEnum};
-use http_client::StatusCode;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::clock::{WallClock, system_clock};
@@ -22,7 +21,7 @@ use slo::{Report, Spec, Tracker};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::connection::{Lookup, Target};
-use crate::gateway::{Gateway, status_of};
+use crate::gateway::Gateway;
 use crate::pieces::{Pieces, Source, is_ctrl_c, open};
 use crate::ports::PortBase;
 use crate::seconds::whole_sec;
@@ -323,7 +322,7 @@ impl Watcher<'_> {
         let Some(gateway) = &self.gateway else { return Ok(()) };
         let spec = self.tracker.spec();
         if self.is_spec_assumed {
-            self.is_spec_assumed = !objectives_of(gateway).await.is_ok_and(|found| found == *spec);
+            self.is_spec_assumed = !gateway.objectives().await.is_ok_and(|found| found == *spec);
         }
         // An order counts when its result is known. Orders placed shortly before the window may get their result within
         // it.
@@ -353,7 +352,7 @@ async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<(S
     let Some(gateway) = gateway else {
         return Ok((Spec::default(), false));
     };
-    match objectives_of(gateway).await {
+    match gateway.objectives().await {
         Ok(spec) => Ok((spec, false)),
         // --follow outlasts an outage.
         Err(error) if args.follow => {
@@ -361,17 +360,6 @@ async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<(S
             Ok((Spec::default(), true))
         }
         Err(error) => Err(error),
-    }
-}
-
-async fn objectives_of(gateway: &Gateway) -> anyhow::Result<Spec> {
-    match gateway.objectives().await {
-        // Older gateways have no such route.
-        Err(error) if status_of(&error) == Some(StatusCode::NOT_FOUND) => {
-            screen::complain(&format!("slo: the built-in objectives are used: {error:#}"));
-            Ok(Spec::default())
-        }
-        found => found,
     }
 }
 

@@ -94,7 +94,7 @@ pub(super) struct Cluster {
     pub(super) backends: u64,
     pub(super) hints_waiting: u64,
     pub(super) nodes: Vec<Node>,
-    /// Absent on etcd, and in older releases.
+    /// Absent on etcd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) change: Option<RingStatus>,
 }

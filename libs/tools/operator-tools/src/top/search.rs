@@ -16,8 +16,6 @@ const FOUND_MAX: usize = 200;
 struct Page {
     items: Vec<Order>,
     next: Option<String>,
-    /// Absent from a gateway that cannot search.
-    complete: Option<bool>,
     #[serde(default)]
     warnings: Vec<String>,
 }
@@ -32,9 +30,6 @@ impl Collector {
         let (mut snapshot, page) = tokio::join!(self.collect(), self.lb.get::<Page>(&path));
         let found = snapshot.found.insert(Vec::new());
         match page {
-            Ok(Page { complete: None, .. }) => {
-                snapshot.errors.push("this gateway is too old to search by reference".to_owned())
-            }
             Ok(page) => {
                 *found = page.items;
                 snapshot.errors.extend(page.warnings);

@@ -1,7 +1,6 @@
 //! What the dashboard's banner would show.
 
 use domain::alert::{AlertList, Severity};
-use http_client::StatusCode;
 use slo::Spec;
 use slo::spec::{Objective, Of};
 
@@ -21,7 +20,7 @@ pub(super) struct Trouble {
 }
 
 impl Trouble {
-    /// Also returns the error, unless the gateway is of a release without alerts.
+    /// Also returns the error of the request for alerts.
     pub(super) async fn collect(lb: &Gateway) -> (Self, Option<anyhow::Error>) {
         let path = format!("/alerts?limit={ALERTS_READ}");
         let (alerts, objectives) = tokio::join!(lb.get::<AlertList>(&path), lb.objectives());
@@ -33,7 +32,7 @@ impl Trouble {
             // A gateway serves its alerts even without the KV, so a server error is lb's.
             is_gateway_down: status.is_some_and(|status| status.is_none_or(|status| status.is_server_error())),
         };
-        (trouble, error.filter(|_| status != Some(Some(StatusCode::NOT_FOUND))))
+        (trouble, error)
     }
 
     /// The banner's lines, the gravest first.
@@ -68,6 +67,7 @@ impl Trouble {
 
 #[cfg(test)]
 mod tests {
+    use axum::http::StatusCode;
     use axum::routing::get;
     use axum::{Json, Router};
     use crossterm::event::KeyCode;
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_lb_without_gateways_is_told_from_a_rejected_key_and_an_old_gateway() {
+    async fn an_lb_without_gateways_is_told_from_a_rejected_key_and_a_wrong_path() {
         for (status, expected) in [(503, &[NO_GATEWAY][..]), (401, &[]), (404, &[])] {
             let status = StatusCode::from_u16(status).unwrap();
             let snapshot = snapshot_of(Router::new().fallback(move || async move { status })).await;

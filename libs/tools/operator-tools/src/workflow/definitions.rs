@@ -10,7 +10,7 @@ use kv_api::encode_key;
 use workflow_api::DefinitionStatus;
 use workflow_api::definitions::StatusChange;
 
-use super::requests::{elements, require_dry_runs};
+use super::requests::elements;
 use super::source::{Parsed, explain};
 use crate::connection::Effect;
 use crate::gateway::Gateway;
@@ -128,9 +128,6 @@ impl Action {
     pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
             Self::Store { files, draft, dry_run } => {
-                if *dry_run {
-                    require_dry_runs(api).await?;
-                }
                 for file in files {
                     store(api, output, file, *draft, *dry_run).await?;
                 }

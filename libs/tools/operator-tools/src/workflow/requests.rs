@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
 use expr::Json;
 use kv_api::encode_key;
 use service::settings::is_set;
@@ -20,12 +19,6 @@ const USUAL_URL: &str = "http://127.0.0.1:8080";
 /// Whether the service has rejected the request, so that a retry would not help.
 pub(super) fn is_rejected(error: &anyhow::Error) -> bool {
     status_of(error).is_some_and(|status| status.is_client_error())
-}
-
-/// Fails for a service of an earlier release, which would ignore `dry_run` and act. The schema came with that flag.
-pub(super) async fn require_dry_runs(api: &Gateway) -> anyhow::Result<()> {
-    let schema = api.get::<Json>("/workflows/schema.json").await;
-    schema.map(drop).context("--dry-run: cannot confirm that the service supports it")
 }
 
 /// A subcommand for this installation, as a line that can be pasted into a shell.

@@ -9,7 +9,7 @@ use service::visible::visible_in_line;
 use workflow_api::checks::{DryRun, PlannedOutcome, PlannedRequest};
 use workflow_api::workflows::Started;
 
-use super::requests::{require_dry_runs, with_retries};
+use super::requests::with_retries;
 use super::source::{Input, Parsed, explain};
 use crate::gateway::Gateway;
 use crate::output::{Output, inline, warn};
@@ -61,7 +61,6 @@ impl Args {
 
     /// Shows a dry run. The exit code is 1 if a step would fail.
     pub(super) async fn preview(&self, api: &Gateway, output: Output) -> anyhow::Result<u8> {
-        require_dry_runs(api).await?;
         let response = self.send(api, "/workflows?dry_run=true").await?;
         let DryRun { input, steps, .. } = response.deserialize_into()?;
         let mut lines = vec![format!("input {input}")];

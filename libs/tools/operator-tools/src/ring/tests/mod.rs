@@ -236,7 +236,7 @@ async fn a_server_that_cannot_do_it_says_why() {
     assert_fails(&lacks("?").await.url, "rf 3", 4, "a kvfront of this release is expected").await;
     let new = Mock::start([shows(GET, &ring(1, "a b c"))]).await;
     let mixed = format!("{},{}", new.url, lacks("kvstore").await.url);
-    assert_fails(&mixed, "rf 3", 4, "upgrade all kvstores and kvfronts first").await;
+    assert_fails(&mixed, "rf 3", 4, "a kvfront of this release is expected").await;
     assert!(new.bodies(PUT).is_empty());
 
     for (code, part) in [(409, "kvfront rejects it: the reason"), (403, "API_KEY of an administrator")] {

@@ -78,17 +78,13 @@ async fn zones_that_are_in_place_or_under_way_are_no_error() {
 }
 
 #[tokio::test]
-async fn mistakes_and_older_kvfronts_are_named() {
-    let mut older = ring(4, "a b c");
-    older.zones = None;
-    let (new, old) = (Mock::start([shows(GET, &ring(4, SIX))]).await, Mock::start([shows(GET, &older)]).await);
-    assert_fails(&new.url, "zones x/a y/a", 2, "a is named twice").await;
-    assert_fails(&new.url, "zones a/east", 2, "first, as in east/a").await;
-    assert_fails(&new.url, "add g/east=http://g:1", 2, "first, as in east/g").await;
-    assert_fails(&new.url, "remove east", 1, "is an availability zone").await;
-    assert_fails(&new.url, "remove west/a", 1, "\"west/a\" is not in the ring").await;
-    let both = format!("{},{}", new.url, old.url);
-    assert_fails(&both, "zones x/a", 4, &format!("{} is a kvfront of an older release", old.url)).await;
+async fn mistakes_are_named() {
+    let mock = Mock::start([shows(GET, &ring(4, SIX))]).await;
+    assert_fails(&mock.url, "zones x/a y/a", 2, "a is named twice").await;
+    assert_fails(&mock.url, "zones a/east", 2, "first, as in east/a").await;
+    assert_fails(&mock.url, "add g/east=http://g:1", 2, "first, as in east/g").await;
+    assert_fails(&mock.url, "remove east", 1, "is an availability zone").await;
+    assert_fails(&mock.url, "remove west/a", 1, "\"west/a\" is not in the ring").await;
     for words in ["zones", "zones a", "zones /a", "zones x/", "zones x/a --no-zones"] {
         assert!(args("http://x:1", words).is_err(), "{words}");
     }
