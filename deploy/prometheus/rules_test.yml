@@ -195,14 +195,14 @@ tests:
         eval_time: 49m
         exp_samples: [{ value: 1 }]
 
-  # Without zones, one kvfront's view pages although another serves: first an older one's, then one's without a quorum.
+  # Without zones, one kvfront's view pages although another serves: first one's without that series, then one's without a quorum.
   - interval: 1m
     input_series:
       - { series: 'kvfront_node_suspected{instance="f1",node="a"}', values: "0x14" }
       - { series: 'kvfront_node_suspected{instance="f1",node="b"}', values: "0x14" }
       - { series: 'kvfront_ring_quorum_share{instance="f1"}', values: "1x14" }
-      - { series: 'kvfront_node_suspected{instance="old",node="a"}', values: "1x4 0x9" }
-      - { series: 'kvfront_node_suspected{instance="old",node="b"}', values: "1x4 0x9" }
+      - { series: 'kvfront_node_suspected{instance="f0",node="a"}', values: "1x4 0x9" }
+      - { series: 'kvfront_node_suspected{instance="f0",node="b"}', values: "1x4 0x9" }
       - { series: 'kvfront_node_suspected{instance="f2",node="a"}', values: "0x9 1x4" }
       - { series: 'kvfront_node_suspected{instance="f2",node="b"}', values: "0x9 1x4" }
       - { series: 'kvfront_ring_quorum_share{instance="f2"}', values: "1x9 0x4" }

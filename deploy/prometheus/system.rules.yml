@@ -90,7 +90,7 @@ groups:
           summary: 'kvfront suspects the node {{ $labels.node }}'
           description: 'Nothing is lost while it is the only one: start it, or replace it (docs/kv/ring.md).'
       # Two with RF=2. A larger RF tolerates more, and nodes that are still joining count for no quorum.
-      # Nodes of one zone leave every key its quorum. `unless … == 1` also holds for older kvfronts, which lack that series.
+      # Nodes of one zone leave every key its quorum. `unless … == 1` also holds while that series is missing.
       - alert: TwoNodesSuspected
         expr: |-
           sum(max by (node) (instance_node:kvfront_node_suspected:counted) unless on (node) kvfront_node_joining == 1)
@@ -186,7 +186,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} still has {{ $value }} damaged keys'
-          description: 'Restoring them needs the other nodes and a kvfront of this release: docs/operations/operations.md, "A disk returns wrong bytes".'
+          description: 'Restoring them needs the other nodes and a kvfront: docs/operations/operations.md, "A disk returns wrong bytes".'
       - alert: DamageUnrestorable
         expr: 'max(kvfront_unrestorable_keys) > 0'
         for: 1m

@@ -264,7 +264,7 @@ async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_
         assert!(!world.until(2.0, |world| world.status(&id).has_drone()).await);
         assert_eq!(world.drone(1).out_of_service.unwrap().reason.unwrap(), "rotor");
     }
-    // As a gateway of 0.1.2 does it.
+    // As a direct write to the record does it.
     world.edit_drone(1, |drone| drone.out_of_service = None);
     assert!(world.until(60.0, delivered(&id)).await);
     assert_eq!(world.kv.keys(keys::STOP_PREFIX), [""; 0]);

@@ -25,7 +25,7 @@ use crate::kv::retry::RETRY_FOR;
 
 /// The schema of our own bookkeeping.
 const SCHEMA: &str = "dronedispatch_archive";
-/// The indexes have a version of their own. Older gateways reject a database with more steps than they know, but work with these.
+/// The indexes have a version of their own, which existing databases have stored apart from that of the tables.
 const TABLES: Migrations = Migrations(&[concat!(
     include_str!("../../migrations/0001_archive.sql"),
     "\n-- upgrade: indexes_version\n",

@@ -36,7 +36,7 @@ struct Cluster {
     #[serde(default)]
     alarms: Vec<String>,
     nodes: Vec<Node>,
-    /// Absent with etcd, and with an older kvfront.
+    /// Absent with etcd.
     change: Option<Change>,
 }
 

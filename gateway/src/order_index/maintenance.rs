@@ -1,10 +1,10 @@
 //! Maintains the keys that find orders by `reference` or `not_before`: adds missing ones, and removes those without an order.
 //!
-//! Older gateways write no index keys, and they may accept orders at any time: during an upgrade, or after a rollback. So the check never
-//! ends. It goes through the old orders once, and then follows the new ones.
+//! Orders of early releases have no index keys, and a restore or a direct write to the KV can add such orders at any time. So the check
+//! never ends. It goes through the old orders once, and then follows the new ones.
 //!
 //! Once a day an audit follows. It checks the orders of the day before again, because a repeated request may write a record under an id
-//! that the first check has passed. Then it removes the keys of orders that were never stored, or that an older gateway removed.
+//! that the first check has passed. Then it removes the keys of orders that were never stored, or that were deleted directly.
 //!
 //! Every step may be repeated, so no lock is needed. A gateway that loses the compare-and-swap of the progress leaves the work to the winner.
 

@@ -4,7 +4,7 @@
 //! - They are deleted with the record ([`crate::removal`]).
 //! - A key only says where to look. The record decides, so a key without one, or a collision of hashes, does no harm.
 //!
-//! `entry` names the keys, `search` reads them, and `maintenance` adds those that older gateways did not write and removes those that a
+//! `entry` names the keys, `search` reads them, and `maintenance` adds those that are missing and removes those that a
 //! crash left behind. `progress` records in the KV how far that work is.
 
 mod entry;

@@ -14,7 +14,7 @@ use crate::clock::id_at;
 
 /// Most pages of ids that one request reads. Its `next` says where to continue.
 const PAGES_MAX: usize = 10;
-/// The index counts as complete while no unchecked order is older than this, in seconds. Only an older gateway leaves out a key.
+/// The index counts as complete while no unchecked order is older than this, in seconds. Only a direct write leaves out a key.
 const UNCHECKED_MAX_SEC: f64 = 120.0;
 
 pub(crate) struct Search<'a> {

@@ -13,7 +13,7 @@ use crate::clock::id_at;
 const NOW: f64 = 1_800_000_000.0;
 const DAY: f64 = 86_400.0;
 
-/// Stores an order as an older gateway does: without index keys.
+/// Stores an order as a direct write does: without index keys.
 fn place(kv: &FakeKv, at: f64, reference: &str) {
     let record = json!({"status": "delivered", "timestamp": at, "reference": reference});
     kv.set(&keys::delivery(&id_at(at)), &record);
@@ -74,7 +74,7 @@ async fn a_restored_old_backup_is_indexed_again() {
 }
 
 #[tokio::test]
-async fn an_order_from_an_older_gateway_is_found_before_and_after_it_is_indexed() {
+async fn an_order_without_index_keys_is_found_before_and_after_it_is_indexed() {
     let kv = old_orders().await;
     maintainer(&kv, NOW).round().await.unwrap();
     place(&kv, NOW + 1.0, "new");

@@ -35,7 +35,7 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
         let detail = format!("drone {id:?} has the open delivery {order:?}; cancel or end it first");
         return Ok(Err(ApiError::conflict(detail)));
     }
-    // From now on the key alone says whether it is stopped. The dispatcher and older gateways stop a drone by its mark alone.
+    // From now on the key alone says whether it is stopped. The dispatcher and direct writers stop a drone by its mark alone.
     match stop_keys.stops().own_mark(&record) {
         Some(mark) if stop_keys.own.as_ref().is_some_and(|own| own.mark == mark) => {}
         Some(mark) => drop(kv.put(&keys::stop_key(id), &mark).await?),

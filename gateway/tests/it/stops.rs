@@ -117,7 +117,7 @@ async fn a_stop_outlives_the_record_even_if_it_was_only_a_mark() {
 }
 
 #[tokio::test]
-async fn a_resume_by_an_older_gateway_lifts_the_stop() {
+async fn a_resume_in_the_record_alone_lifts_the_stop() {
     let world = with_landed_drone().await;
     stop(&world, OUT).await;
     edit_record(&world, |record| drop(record.as_object_mut().unwrap().remove("out_of_service")));

@@ -27,7 +27,7 @@ pub(crate) struct Response {
     pub(crate) is_event_stream: bool,
     /// The gateway rejected the request because of its load.
     pub(crate) is_overloaded: bool,
-    /// The service that has sent it. `None` for an earlier release or a third-party server.
+    /// The service that has sent it. `None` for a third-party server.
     pub(crate) responder: Option<Responder>,
 }
 

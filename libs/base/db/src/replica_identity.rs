@@ -1,7 +1,7 @@
 //! Keeps tables without a primary key writable under logical replication.
 //!
 //! Once a publication includes a table, as `FOR ALL TABLES` does, PostgreSQL rejects updates and deletes unless it can name their rows.
-//! This follows the catalogue and changes no version, so it covers future tables, and older programs still open the database.
+//! This follows the catalogue and changes no version, so it covers future tables.
 
 use crate::error::DbError;
 use crate::transaction::Transaction;

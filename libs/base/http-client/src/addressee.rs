@@ -6,7 +6,7 @@ use http::{Response, StatusCode};
 
 /// The request header: names of services, separated by commas, or [`ANY`]. If it is repeated, each must include the server.
 pub const FOR_HEADER: &str = "dronedispatch-for";
-/// The response header with the server's name. Earlier releases do not send it.
+/// The response header with the server's name.
 pub const SERVICE_HEADER: &str = "dronedispatch-service";
 /// Includes every service, so it only asks for the name.
 pub const ANY: &str = "*";

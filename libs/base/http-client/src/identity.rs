@@ -23,7 +23,7 @@ fn clusters() -> MutexGuard<'static, BTreeMap<String, String>> {
 }
 
 /// Accepts the peer at `addr` for `authority` (`host:port`), and remembers the cluster that it has `shown`. Peers that have never
-/// shown one, like those of earlier releases, are accepted.
+/// shown one are accepted.
 ///
 /// # Errors
 /// The peer has not shown the same cluster as before, and DNS does not lead to it.

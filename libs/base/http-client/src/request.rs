@@ -61,7 +61,7 @@ impl Client {
     }
 
     /// Whether the name should be resolved again, because the peer does not say who it is. Steady requests would otherwise keep a
-    /// connection to an earlier release or to a foreign program open for ever.
+    /// connection to a foreign program open for ever.
     fn has_doubted_long(&self, response: &http::Response<Incoming>) -> bool {
         let status = response.status();
         // An overloaded server needs no further handshakes.

@@ -2,12 +2,12 @@
 //!
 //! A gateway writes each stop into a key, [`FLEET_OUT_OF_SERVICE`](crate::keys::FLEET_OUT_OF_SERVICE) or
 //! [the drone's own](crate::keys::stop_key). No report races with that write, and the key outlives the drone's record. Any program
-//! then copies the stop into the record as a mark, which is all that drone-sim and older releases read.
+//! then copies the stop into the record as a mark, which is all that drone-sim and drones in the KV read.
 //!
 //! The record notes which version of each key it has seen. That orders stops and recalls without a clock:
 //!
 //! - A recall brings the record up to date first. So a version that the record has not seen is later than its recall, and overrides it.
-//! - A record that has seen its own key and lacks the mark was resumed, perhaps by a gateway that knows no such key.
+//! - A record that has seen its own key and lacks the mark was resumed, perhaps by a direct write to the record.
 //!
 //! Read the keys after the record, and write the record by compare-and-swap. An outdated key would count as a new stop.
 

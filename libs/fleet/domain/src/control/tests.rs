@@ -109,7 +109,6 @@ fn a_recall_and_a_stop_keep_their_order_whatever_the_value_of_the_fleets_key() {
             let stops = Stops::new(None, Some(&stop));
             assert_eq!(stops.permission(&drone), Permission::Nothing, "{value}");
             drone = stops.applied_to(&drone).unwrap();
-            // Older dispatchers would replace any other mark.
             assert!(drone.is_grounded(&zones) && drone.follows_fleet(Some(&stop.mark)), "{value}");
             drone = drone.recalled(None, 5.0);
             assert_eq!((stops.permission(&drone), stops.applied_to(&drone)), (Permission::TakeOff, None), "{value}");

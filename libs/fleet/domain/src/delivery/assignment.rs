@@ -1,7 +1,7 @@
 //! Assignment by request: an operator names the drone for an order.
 //!
 //! The request is a field of the order's record, so one compare-and-swap decides each race with an assignment, a pick-up or an end, and
-//! the request is saved and removed with its order. Older programs carry the field along without updating it, so
+//! the request is saved and removed with its order. Other writers carry the field along without updating it, so
 //! [`AssignmentRequest::of`] derives the state from the rest of the record.
 
 use schemars::JsonSchema;
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_an_older_program_carried_along_is_corrected() {
+    fn a_state_that_another_writer_carried_along_is_corrected() {
         let waiting = requested("a");
         let rewritten = |next: Delivery| {
             let assignment_request = waiting.assignment_request.clone();
