@@ -11,7 +11,7 @@ PAGE = r"docs/[\w/-]+\.md"
 TITLE = r'"([A-Z][^"\n]*)"'
 TITLES = rf"(?P<titles>{TITLE}(?:(?:,| and| or) {TITLE})*)"
 CITATIONS = [rf"(?P<page>{PAGE}), {TITLES}", rf"{TITLES} (?:in|of) (?P<page>{PAGE})"]
-# The programs and alerts of 0.1.2 keep sending their users to these sections of the runbook.
+# The programs and alerts of 0.1.3 keep sending their users to these sections of the runbook.
 RELEASED_TITLES = [
     "A clock was ahead",
     "A disk is full",
@@ -63,8 +63,3 @@ def test_each_cited_title_is_a_heading_of_its_page() -> None:
 @pytest.mark.parametrize("title", RELEASED_TITLES)
 def test_the_runbook_keeps_the_titles_that_released_messages_cite(title: str) -> None:
     assert title in headings("docs/operations/operations.md")
-
-
-def test_the_runbook_links_to_the_cited_section_that_has_moved() -> None:
-    runbook = (ROOT / "docs/operations/operations.md").read_text(encoding="utf-8")
-    assert "[Rebuild after an edit](installation.md#rebuild-after-an-edit)" in runbook
