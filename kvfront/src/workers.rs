@@ -102,7 +102,6 @@ impl Workers {
 
     /// The reports, with nodes numbered as this coordinator numbers them.
     pub(crate) fn of(&self, coordinator: &Coordinator) -> Arc<Reports> {
-        // A single assignment cannot be left half done.
         let mut newest = self.newest.lock();
         let (ring, reports) = &*newest;
         if ring.epoch() == coordinator.ring.epoch() {

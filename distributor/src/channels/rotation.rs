@@ -40,7 +40,6 @@ impl Rotations {
 
     /// Starts a new rotation if the destination's endpoints have changed.
     fn with<T>(&self, destination: &str, urls: &[String], work: impl FnOnce(&mut Rotation) -> T) -> T {
-        // No panic can leave a rotation half changed.
         let mut rotations = self.0.lock();
         let rotation = rotations.get_or_insert_mut(destination.to_owned(), || Rotation::new(urls));
         if rotation.urls != urls {

@@ -171,7 +171,10 @@ async fn upload(
         return Err(ApiError::unavailable(detail).retry_after_sec(UPLOAD_WAIT.as_secs()));
     };
     let bytes = CITY_BODY.read(body).await?;
-    let source = blocking(move || Source::decode(city_file::REQUEST_BODY, &bytes).map_err(|error| rejection(&error)));
+    let charset = BodyFormat::of(&change.headers).charset();
+    let source = blocking(move || {
+        Source::decode_as(city_file::REQUEST_BODY, &bytes, charset).map_err(|error| rejection(&error))
+    });
     let sources = [source.await??];
     let import = move |current: &ZonesConfig| match city_file::read(&sources, current, &options, battery_per_km) {
         Ok(import) => Ok((import.city, (import.report, import.warnings))),

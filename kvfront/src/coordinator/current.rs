@@ -54,7 +54,6 @@ impl CoordinatorHandle {
     }
 
     fn with<T>(&self, read: impl FnOnce(&Arc<Coordinator>) -> T) -> T {
-        // A single assignment cannot be left half done.
         read(&self.current.read())
     }
 

@@ -119,7 +119,6 @@ impl WaitQueue {
     }
 
     pub(super) fn history(&self) -> MutexGuard<'_, History> {
-        // Nothing panics while it is held.
         self.history.lock()
     }
 }

@@ -153,8 +153,9 @@ fn decode(reply: &Reply) -> Result<Cow<'_, str>, BodyError> {
     if reply.body.len() > BODY_MAX_BYTES {
         return Err(BodyError::TooLarge);
     }
-    // Some servers put a charset into this header, and send plain text.
-    if packed(&reply.headers) == Packed::Other && std::str::from_utf8(&reply.body).is_err() {
+    // Some servers put a charset or a word such as `binary` into this header, and send a plain body.
+    let is_unreadable = || matches!(text::decode(&reply.body, BODY_MAX_BYTES), Err(TextError::NotUtf8 { .. }));
+    if packed(&reply.headers) == Packed::Other && is_unreadable() {
         let name = String::from_utf8_lossy(reply.headers[CONTENT_ENCODING].as_bytes());
         return Err(BodyError::Compression(name.into_owned()));
     }
@@ -249,6 +250,8 @@ mod tests {
         assert_eq!(classified(200, &[], b"OK"), AttemptResult::Done("OK".into()));
         assert_eq!(classified(200, &[], b"\xEF\xBB\xBF\r\n"), AttemptResult::Done(Json::Null));
         assert_eq!(classified(200, &[], b"%PDF-1.7"), AttemptResult::Done("%PDF-1.7".into()));
+        let binary = classified(200, &[("content-encoding", "binary")], b"%PDF-\xE2");
+        assert_eq!(binary, AttemptResult::Done("%PDF-\u{FFFD}".into()));
         assert!(json_error(&r#"{"score":NaN}"#.into()).is_some() && json_error(&"OK".into()).is_none());
     }
 

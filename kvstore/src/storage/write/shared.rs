@@ -74,7 +74,6 @@ impl SharedIdentity {
     }
 
     pub(crate) fn get(&self) -> Option<Identity> {
-        // A single assignment cannot be left half done.
         self.0.read().clone()
     }
 

@@ -19,18 +19,38 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// # Errors
 /// The errors of `input`, or a [`TextError`] inside an [`io::Error`]. The same applies to reads from the result.
 pub fn reader<'a>(input: impl Read + Send + 'a) -> io::Result<Box<dyn BufRead + Send + 'a>> {
-    let saved = unpack::stream(Box::new(input))?;
-    let text = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(saved);
-    Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, text)))
+    reader_as(Box::new(input), UTF_8)
 }
 
-/// Like [`plain`], for all of a stream.
+fn reader_as<'a>(
+    input: Box<dyn Read + Send + 'a>,
+    declared: &'static Encoding,
+) -> io::Result<Box<dyn BufRead + Send + 'a>> {
+    let mut decoder = DecodeReaderBytesBuilder::new();
+    if declared == UTF_8 {
+        decoder.utf8_passthru(true).strip_bom(true);
+    } else {
+        decoder.encoding(Some(declared)).bom_override(true);
+    }
+    let mut text = BufReader::with_capacity(BUFFER_BYTES, decoder.build(unpack::stream(input)?));
+    reject_wide(text.fill_buf()?)?;
+    Ok(Box::new(text))
+}
+
+/// Reads everything that [`reader`] returns.
 ///
 /// # Errors
-/// The errors of `input`, or those of [`plain`] inside an [`io::Error`].
+/// Like [`reader`]. Also if there are more than `max_bytes`.
 pub fn read_all(input: impl Read + Send, max_bytes: usize) -> io::Result<Vec<u8>> {
-    let saved = unpack::all(Box::new(input), max_bytes)?;
-    Ok(without_mark(saved.into(), max_bytes)?.into_owned())
+    read_all_as(Box::new(input), UTF_8, max_bytes)
+}
+
+/// It stops at the limit, because a few packed bytes can stand for gigabytes.
+fn read_all_as(input: Box<dyn Read + Send + '_>, declared: &'static Encoding, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    reader_as(input, declared)?.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut text)?;
+    check_length(&text, max_bytes)?;
+    Ok(text)
 }
 
 /// Unpacks gzip, and converts text with a byte-order mark to UTF-8 without one. Other text is neither copied nor checked.
@@ -38,7 +58,15 @@ pub fn read_all(input: impl Read + Send, max_bytes: usize) -> io::Result<Vec<u8>
 /// # Errors
 /// If the data is not text, or if there are more than `max_bytes` of it.
 pub fn plain(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError> {
-    without_mark(unpack::bytes(bytes, max_bytes)?, max_bytes)
+    if unpack::is_gzip(bytes)? {
+        return Ok(read_all(bytes, max_bytes)?.into());
+    }
+    if Encoding::for_bom(bytes).is_some() {
+        return Ok(decode(bytes, max_bytes)?.into_owned().into_bytes().into());
+    }
+    reject_wide(bytes)?;
+    check_length(bytes, max_bytes)?;
+    Ok(bytes.into())
 }
 
 /// Like [`plain`], but checks that everything is UTF-8.
@@ -58,11 +86,18 @@ pub fn decode_as<'a>(
     declared: &'static Encoding,
     max_bytes: usize,
 ) -> Result<Cow<'a, str>, TextError> {
-    let text = match unpack::bytes(bytes, max_bytes)? {
-        Cow::Borrowed(saved) => convert(saved, declared)?,
-        Cow::Owned(saved) => convert(&saved, declared)?.into_owned().into(),
-    };
-    (text.len() <= max_bytes).ok_or(TextError::TooLarge { max_bytes })?;
+    if unpack::is_gzip(bytes)? {
+        let text = String::from_utf8(read_all_as(Box::new(bytes), declared, max_bytes)?);
+        return text.map(Cow::Owned).map_err(|error| not_utf8(error.as_bytes()));
+    }
+    let (encoding, mark_bytes) = Encoding::for_bom(bytes).unwrap_or((declared, 0));
+    let saved = &bytes[mark_bytes..];
+    if encoding == UTF_8 {
+        reject_wide(saved)?;
+    }
+    let malformed = || if encoding == UTF_8 { not_utf8(saved) } else { TextError::Malformed(encoding.name()) };
+    let text = encoding.decode_without_bom_handling_and_without_replacement(saved).ok_or_else(malformed)?;
+    check_length(text.as_bytes(), max_bytes)?;
     Ok(text)
 }
 
@@ -73,23 +108,8 @@ pub fn declared_charset(content_type: &str) -> Option<&'static Encoding> {
     Encoding::for_label_no_replacement(kind.get_param(mime::CHARSET)?.as_str().as_bytes())
 }
 
-fn without_mark(saved: Cow<'_, [u8]>, max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError> {
-    let text = match Encoding::for_bom(&saved) {
-        Some((encoding, _)) => convert(&saved, encoding)?.into_owned().into_bytes().into(),
-        None => reject_wide(&saved).map(|()| saved)?,
-    };
-    (text.len() <= max_bytes).ok_or(TextError::TooLarge { max_bytes })?;
-    Ok(text)
-}
-
-fn convert<'a>(saved: &'a [u8], declared: &'static Encoding) -> Result<Cow<'a, str>, TextError> {
-    let (text, encoding, is_malformed) = declared.decode(saved);
-    reject_wide(text.as_bytes())?;
-    match is_malformed {
-        false => Ok(text),
-        true if encoding == UTF_8 => Err(not_utf8(saved, Encoding::utf8_valid_up_to(saved))),
-        true => Err(TextError::Malformed(encoding.name())),
-    }
+fn check_length(text: &[u8], max_bytes: usize) -> Result<(), TextError> {
+    (text.len() <= max_bytes).ok_or(TextError::TooLarge { max_bytes })
 }
 
 /// UTF-16 without a mark can be valid UTF-8, and a parser would then complain of something else.
@@ -103,7 +123,8 @@ fn reject_wide(text: &[u8]) -> Result<(), TextError> {
 }
 
 /// The error for the first line of `bytes` that is not UTF-8.
-fn not_utf8(bytes: &[u8], valid_up_to: usize) -> TextError {
+fn not_utf8(bytes: &[u8]) -> TextError {
+    let valid_up_to = Encoding::utf8_valid_up_to(bytes);
     let before = &bytes[..valid_up_to];
     let begin = memchr::memrchr2(b'\n', b'\r', before).map_or(0, |end| end + 1);
     let rest = &bytes[begin..];

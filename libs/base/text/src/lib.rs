@@ -25,6 +25,8 @@ pub mod shorten;
 pub mod time;
 mod unpack;
 
+pub use encoding_rs::{Encoding, UTF_8};
+
 pub use self::decode::{declared_charset, decode, decode_as, plain, read_all, reader};
 pub use self::error::TextError;
 pub use self::lines::{Line, Lines, with_line_feeds};

@@ -61,6 +61,7 @@ fn a_mark_decides_before_a_declared_charset() {
     assert_eq!(read(b"Caf\xE9", "text/plain;charset=\"Latin1\""), "Café");
     assert_eq!(read(&gzip(&utf16("Café", u16::to_be_bytes)), "application/json; charset=UTF-16BE"), "Café");
     assert_eq!(read("\u{FEFF}Café".as_bytes(), "text/plain; charset=latin1"), "Café");
+    assert_eq!(read(&gzip("\u{FEFF}Café".as_bytes()), "text/plain; charset=latin1"), "Café");
     assert_eq!(read(&utf16("\u{FEFF}Café", u16::to_be_bytes), "text/plain; charset=utf-16"), "Café");
     for kind in ["", "text/plain", "text/plain; charset=binary", "text/plain; charset=iso-2022-kr"] {
         assert_eq!(declared_charset(kind), None, "{kind}");
@@ -89,6 +90,7 @@ fn what_is_no_text_says_what_it_is() {
         assert!(error.contains(named) && (error.contains("expected")), "{named}: {error}");
     }
     assert!(matches!(plain(b"{\0}\0", MAX), Err(TextError::NoText { .. })));
+    assert!(reader(&b"l\0b\0"[..]).is_err_and(|error| error.to_string().contains("UTF-16")));
     // Bytes of a code page are left unchanged for the caller.
     assert_eq!(*plain(b"1;Caf\xE9", MAX).unwrap(), *b"1;Caf\xE9");
 }

@@ -87,8 +87,12 @@ pub fn show(unix_ms: u64) -> String {
 }
 
 fn unix_ms(local: DateTime, offset: Offset) -> Option<u64> {
-    let since_epoch = local.duration_since(EPOCH) - SignedDuration::from_secs(offset.seconds().into());
-    since_epoch.as_millis().try_into().ok()
+    let offset = SignedDuration::from_secs(offset.seconds().into());
+    // jiff takes offsets of up to 26 hours, which neither format allows.
+    if offset.as_hours().abs() >= 24 {
+        return None;
+    }
+    (local.duration_since(EPOCH) - offset).as_millis().try_into().ok()
 }
 
 #[cfg(test)]
@@ -120,7 +124,7 @@ mod tests {
             "2025-11-21T25:59:25Z",
             "2025-11-21T05:59:61Z",
             "2025-11-21T05:59:25",
-            "2025-11-21T05:59:25+26:00",
+            "2025-11-21T05:59:25+24:00",
         ] {
             assert_eq!(rfc3339(text.as_bytes()), None, "{text}");
         }

@@ -1,6 +1,5 @@
 //! Unpacks gzip, and rejects known kinds of files that are not text.
 
-use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read};
 
 use flate2::bufread::MultiGzDecoder;
@@ -23,7 +22,7 @@ const NO_TEXT: [(&[u8], &str, &str); 8] = [
 ];
 
 /// Whether data that begins with `head` is gzip.
-fn is_gzip(head: &[u8]) -> Result<bool, TextError> {
+pub(crate) fn is_gzip(head: &[u8]) -> Result<bool, TextError> {
     match NO_TEXT.into_iter().find(|(signature, ..)| head.starts_with(signature)) {
         Some((_, what, fix)) => Err(TextError::NoText { what, fix }),
         None => Ok(head.starts_with(b"\x1F\x8B")),
@@ -48,23 +47,6 @@ pub(crate) fn stream<'a>(input: Box<dyn Read + Send + 'a>) -> io::Result<Box<dyn
         return Err(TextError::NoText { what: "compressed twice", fix: "unpack it first (gzip -d)" }.into());
     }
     Ok(Box::new(unpacked))
-}
-
-/// Reads a [`stream`] to its end. It stops early only if no encoding could make the text as short as `max_bytes`.
-pub(crate) fn all(input: Box<dyn Read + Send + '_>, max_bytes: usize) -> io::Result<Vec<u8>> {
-    // ASCII takes two bytes a character in UTF-16, and the byte-order mark takes up to three.
-    let saved_max = max_bytes.saturating_mul(2).saturating_add(3);
-    let mut saved = Vec::new();
-    stream(input)?.take((saved_max as u64).saturating_add(1)).read_to_end(&mut saved)?;
-    if saved.len() > saved_max {
-        return Err(TextError::TooLarge { max_bytes }.into());
-    }
-    Ok(saved)
-}
-
-/// Like [`all`], for data in memory, which is copied only if it is packed.
-pub(crate) fn bytes(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError> {
-    Ok(if is_gzip(bytes)? { all(Box::new(bytes), max_bytes)?.into() } else { bytes.into() })
 }
 
 /// Unpacked data. Its errors say that they come from gzip.

@@ -16,7 +16,6 @@ pub struct Kept(Arc<Mutex<Vec<SpanData>>>);
 impl Kept {
     /// The spans so far.
     pub fn lock(&self) -> MutexGuard<'_, Vec<SpanData>> {
-        // No panic can leave the list half changed.
         self.0.lock()
     }
 }

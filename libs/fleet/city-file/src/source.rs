@@ -43,14 +43,22 @@ pub struct Choices {
 }
 
 impl Source {
-    /// A file from its bytes: UTF-8 or UTF-16, with or without a byte-order mark, also compressed by gzip.
+    /// A file from its bytes: UTF-8, or UTF-16 with a byte-order mark, also compressed by gzip.
     ///
     /// # Errors
     /// If it is too large, or not text.
     pub fn decode(name: &str, bytes: &[u8]) -> Result<Self, Error> {
+        Self::decode_as(name, bytes, text::UTF_8)
+    }
+
+    /// Like [`Self::decode`], but a file without a byte-order mark is in the encoding `declared`.
+    ///
+    /// # Errors
+    /// Like [`Self::decode`].
+    pub fn decode_as(name: &str, bytes: &[u8], declared: &'static text::Encoding) -> Result<Self, Error> {
         let text = match OTHER_FORMATS.into_iter().find(|(first, ..)| bytes.starts_with(first)) {
             Some((_, what, fix)) => Err(Reason::Format { what, fix }),
-            None => text::decode(bytes, BYTES_MAX).map_err(|error| match error {
+            None => text::decode_as(bytes, declared, BYTES_MAX).map_err(|error| match error {
                 TextError::TooLarge { .. } => TOO_LARGE,
                 other => Reason::Text(other),
             }),

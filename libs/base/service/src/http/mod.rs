@@ -1,6 +1,7 @@
 //! HTTP for all servers: JSON in and out, errors as `{"detail": …}`, limits, and a graceful stop.
 
 mod admission;
+mod body_text;
 mod coded_errors;
 mod error;
 mod event_stream;
@@ -22,10 +23,11 @@ mod warnings;
 pub use crate::auth::Answer;
 pub use admission::{ResponseBudget, ResponseFull, release_admission};
 pub use api_common::{nearest, restriction};
+pub use body_text::{BodyFormat, Packed, body_text, packed};
 pub use coded_errors::with_coded_errors;
 pub use error::ApiError;
 pub use event_stream::event_stream;
-pub use extract::{BodyFormat, Json, Packed, Path, Query, body_text, not_json, packed};
+pub use extract::{Json, Path, Query, not_json};
 pub use fast_path::{FastPath, FastPaths};
 pub use http_client::addressee;
 pub use measured::RequestMetrics;

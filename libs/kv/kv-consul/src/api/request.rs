@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use service::auth::{Guard, KvAccess, Principal};
-use service::http::{Effect, Warnings};
+use service::http::{BodyFormat, Effect, Warnings};
 
 use super::auth::Credentials;
 use crate::adapter::Adapter;
@@ -121,7 +121,7 @@ impl Call {
     /// [`Self::accept`] for a change that takes no body.
     pub(super) async fn accept_without_body(&mut self, effect: Effect, own: &[&str]) -> Result<()> {
         self.warnings.set_effect(effect);
-        let body = self.warnings.unexpected_body(std::mem::take(&mut self.body)).await;
+        let body = self.warnings.unexpected_body(BodyFormat::default(), std::mem::take(&mut self.body)).await;
         self.body = body.map_err(|error| Error::Invalid(error.detail))?;
         self.accept(own)
     }

@@ -13,6 +13,7 @@ use super::effect::Effect;
 use super::names::{Fields, Kind, Unknown, fields_of};
 use super::recipients::Search;
 use crate::auth::Principal;
+use crate::http::body_text::{BodyFormat, body_text};
 use crate::http::error::ApiError;
 use crate::http::route::spec::Spec;
 
@@ -79,12 +80,12 @@ impl Warnings {
     /// Reads the body of a route that takes none, notes what [`Self::check`] must reject in it, and returns it.
     ///
     /// # Errors
-    /// 400 if it is too large or incomplete.
-    pub async fn unexpected_body(&self, body: Body) -> Result<Body, ApiError> {
+    /// 400 if it is too large or incomplete, and the errors of [`body_text`].
+    pub async fn unexpected_body(&self, format: BodyFormat, body: Body) -> Result<Body, ApiError> {
         let unreadable =
             |error| ApiError::malformed(format!("body: {error}; this route takes none")).with_field("body");
         let bytes = to_bytes(body, UNEXPECTED_BODY_MAX_BYTES).await.map_err(unreadable)?;
-        let text = text::plain(&bytes, UNEXPECTED_BODY_MAX_BYTES).unwrap_or_else(|_| bytes[..].into());
+        let text = body_text(format, &bytes, UNEXPECTED_BODY_MAX_BYTES)?;
         let text = text.trim_ascii();
         let field = |name: &str| Unknown::new(Kind::Field, "", name, &[]);
         let names: Vec<Unknown> = match serde_json::from_slice::<Option<Fields<'_>>>(text) {
@@ -113,7 +114,8 @@ impl Warnings {
         let examines_body = spec.effect == Effect::Bulk || !spec.effect.only_warns() && spec.is_checked_by_server;
         if examines_body && spec.body.is_none() && !request.body().is_end_stream() {
             let (head, body) = request.into_parts();
-            request = self.watch_body(Request::from_parts(head, self.unexpected_body(body).await?));
+            let body = self.unexpected_body(BodyFormat::of(&head.headers), body).await?;
+            request = self.watch_body(Request::from_parts(head, body));
         }
         if spec.is_checked_by_server && spec.queries.is_empty() {
             self.check()?;

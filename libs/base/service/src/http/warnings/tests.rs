@@ -240,3 +240,15 @@ fn an_error_has_the_path_that_serde_path_to_error_finds() {
     let found = Warnings::default().parse::<Drawing>("", br#"{"counts":{"Empty":"1"}}"#);
     assert_eq!(found.err().unwrap().path, "counts.Empty");
 }
+
+#[tokio::test]
+async fn no_encoding_hides_a_condition_from_a_route_without_a_body() {
+    let wide = |text: &str| -> String { text.chars().flat_map(|letter| [letter, '\0']).collect() };
+    let declared = || http::Request::post("/Change/bare").header(CONTENT_TYPE, "application/json; charset=utf-16");
+    let condition = r#"{"validate_only":true}"#;
+    let rejection = post("/Change/bare", condition).await;
+    assert!(rejection.0.is_client_error(), "{rejection:?}");
+    assert_eq!(send(declared(), &wide(condition)).await, rejection);
+    assert_eq!(post("/Change/bare", &wide(condition)).await.0, StatusCode::UNSUPPORTED_MEDIA_TYPE);
+    assert_eq!(send(declared(), &wide("{}")).await.0, StatusCode::OK);
+}
