@@ -56,6 +56,18 @@ fn order_in_bern() -> Value {
 }
 
 #[tokio::test]
+async fn a_city_may_be_declared_as_utf16() {
+    test_support::idle_clock::start();
+    let world = World::with_gateways(1).await;
+    let files = json!([area(8), charger(), zone()]).to_string();
+    let body: Vec<u8> = files.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let mut request = put(&world, "", &Value::Null).body(body).build().unwrap();
+    request.headers_mut().insert("content-type", "application/json; charset=utf-16le".parse().unwrap());
+    let (status, report) = send(reqwest::RequestBuilder::from_parts(reqwest::Client::new(), request)).await;
+    assert_eq!(status, 200, "{report}");
+}
+
+#[tokio::test]
 async fn a_large_city_is_stored_served_whole_and_reset() {
     test_support::idle_clock::start();
     let world = World::with_gateways(2).await;

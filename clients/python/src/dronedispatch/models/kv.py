@@ -446,7 +446,7 @@ class Filling(TypedDict):
     failed: int
     """Keys that could not be copied so far."""
     keys: int
-    """Keys that are done. Beside nodes of an older release, a key counts once for each node that holds it."""
+    """Keys that are done. Where all keys are committed again, a key counts once for each node that holds it."""
     passes: int
     """Complete or interrupted passes before this one."""
 
@@ -830,8 +830,8 @@ class RingStatus(TypedDict):
     """Whether copies that the last change left over are still being dropped. The ring serves meanwhile, and may change again."""
     waiting_for: str | None
     """Why the change, or the tidying after it, does not advance; null while it does."""
-    zones: NotRequired[dict[str, list[str]]]
-    """The nodes of each availability zone in the settled ring; empty without zones. Missing from a release that has none."""
+    zones: dict[str, list[str]]
+    """The nodes of each availability zone in the settled ring; empty without zones."""
 
 
 class WatchChange(TypedDict):
