@@ -94,6 +94,7 @@ fn completions(shell: clap_complete::Shell) -> Vec<u8> {
 }
 
 fn run_up(args: &UpArgs) -> anyhow::Result<()> {
+    allocator::return_memory_when_idle();
     service::memory::set_limit(args.door.service_memory);
     let common =
         CommonArgs { worker_threads: None, log: args.log.clone(), log_format: args.log_format, check_health: false };

@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::process::ExitCode;
 
-use allocator as _;
 use service::settings::SettingError;
 
 /// The exit code for an invalid setting.
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    allocator::return_memory_when_idle();
     let is_setting = Cell::new(false);
     let code =
         service::program::serve(service::settings::parse(), |config: kvfront::Config, listener, shutdown| async {

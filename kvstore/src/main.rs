@@ -8,5 +8,6 @@ fn main() -> ExitCode {
     if service::memory::is_small() {
         allocator::return_memory_at_once();
     }
+    allocator::return_memory_when_idle();
     service::program::serve(config, kvstore::run)
 }

@@ -9,8 +9,10 @@ use reqwest::header::RETRY_AFTER;
 use reqwest::{RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 use test_support::speed;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, kvstore, temp_dir};
 use crate::process::wait_until;
 use crate::system::{body, busy_turn, turn};
 
@@ -60,6 +62,28 @@ async fn excess_requests_are_rejected_at_once_and_leak_no_memory() {
     let found = format!("kvfront grew by {trend_kib} KiB a wave, and held after each: {held_kib:?}");
     report(&found);
     assert!(trend_kib <= TREND_MAX_KIB, "{found}");
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+async fn a_server_that_falls_idle_returns_the_memory_of_a_burst() {
+    const BURST_KIB: u64 = 48 * 1_024;
+    let dir = temp_dir();
+    let store = kvstore(&dir.path().join("a.db")).server();
+    let head = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 500000\r\n\r\n";
+    let unfinished = head.to_owned() + &" ".repeat(400_000);
+    let before_kib = store.memory_kib();
+    let mut connections = Vec::new();
+    for _ in 0..200 {
+        let mut connection = TcpStream::connect(store.addr.unwrap()).await.unwrap();
+        connection.write_all(unfinished.as_bytes()).await.unwrap();
+        connections.push(connection);
+    }
+    let within = Duration::from_secs(10);
+    wait_until(within, "the bodies are read", async || store.memory_kib() > before_kib + BURST_KIB).await;
+    let peak_kib = store.memory_kib();
+    drop(connections);
+    wait_until(within, "their memory is returned", async || store.memory_kib() < peak_kib - BURST_KIB / 2).await;
 }
 
 /// The median of the slopes between all pairs of values (Theil and Sen). A single high or low value does not move it.

@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use allocator as _;
-
 fn main() -> ExitCode {
+    allocator::return_memory_when_idle();
     service::program::serve(service::settings::parse(), workflow::run)
 }

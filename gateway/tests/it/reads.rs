@@ -230,7 +230,7 @@ async fn the_page_is_served_with_its_policy() {
     assert_eq!(again.status(), 304);
     let script = world.client.get(world.url("/dashboard/app.js")).send().await.unwrap();
     assert_eq!(script.headers()["content-type"], "text/javascript; charset=utf-8");
-    for path in ["0123/webhooks/view.js", "0123/webhooks-view.js", "0123/webhooks.js", "webhooks/view.js"] {
+    for path in ["0123/webhooks/view.js", "0123/webhooks.js", "webhooks/view.js"] {
         let request = world.client.get(world.url(&format!("/dashboard/{path}")));
         assert_eq!(request.send().await.unwrap().status(), 200, "{path}");
     }

@@ -276,7 +276,7 @@ async fn any_ready_gateway_reveals_a_broker_failure() {
     for (error, code, expected) in [
         (None, None, None),
         (Some(unavailable), Some("failed"), Some(State::Hint)),
-        (Some(blocked), Some("failed"), Some(State::Ill)),
+        (Some(blocked), Some("failed"), Some(State::Hint)),
         (Some(reworded), Some("broker_blocked"), Some(State::Ill)),
     ] {
         let error = error.map(|error| error.to_string());

@@ -162,6 +162,7 @@ async fn gateway(count: usize) -> String {
     let stats =
         json!({"now": NOW, "deliveries": {"pending": 1, "assigned": 0, "in_flight": 0, "delivered": count - 1}});
     let router = Router::new().route("/deliveries", get(page)).route("/stats", get(|| async move { Json(stats) }));
+    let router = router.route("/slo", get(|| async { Json(slo::Spec::default()) }));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, router).await });

@@ -38,6 +38,7 @@ async fn system(delivered: u64) -> String {
             "/drones",
             json!({"items": [{"id": "drone-1", "status": "busy", "battery": 40.0}, {"id": "drone-2", "status": "idle", "battery": 80.0}]}),
         ),
+        ("/alerts", json!({"items": [], "count": 0, "counts": {}})),
         ("/deliveries", json!({"items": (0..50).map(order).collect::<Vec<_>>()})),
         (
             "/cluster",
