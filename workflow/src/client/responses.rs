@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::UTF_8;
+use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use expr::Json;
 use http::Method;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
@@ -31,6 +31,10 @@ enum BodyError {
     Text(#[from] TextError),
     #[error("the response has Content-Encoding {0:?}; expected gzip or none")]
     Compression(String),
+    #[error(
+        "the response is not JSON in {0}, which its Content-Type names; expected a byte-order mark, or the right charset"
+    )]
+    WrongCharset(&'static str),
     #[error("the response has more than {RESULT_MAX} bytes")]
     TooLarge,
     #[error(transparent)]
@@ -124,11 +128,9 @@ fn result(reply: &Reply) -> Result<Json, BodyError> {
     let text = match decode(reply) {
         Ok(text) => text,
         // A step may call for a PDF or an image only for the effect, and must not fail for that.
-        Err(BodyError::Text(TextError::NoText { .. } | TextError::NotUtf8 { .. } | TextError::Malformed(_)))
-            if !is_meant_as_json(reply) =>
-        {
-            String::from_utf8_lossy(&reply.body)
-        }
+        Err(BodyError::Text(
+            TextError::NoText { .. } | TextError::NotUtf8 { .. } | TextError::UnmarkedUtf16 | TextError::Malformed(_),
+        )) if !is_meant_as_json(reply) => String::from_utf8_lossy(&reply.body),
         Err(error) => return Err(error),
     };
     if text.trim_ascii().is_empty() {
@@ -154,13 +156,23 @@ fn decode(reply: &Reply) -> Result<Cow<'_, str>, BodyError> {
         return Err(BodyError::TooLarge);
     }
     // Some servers put a charset or a word such as `binary` into this header, and send a plain body.
-    let is_unreadable = || matches!(text::decode(&reply.body, BODY_MAX_BYTES), Err(TextError::NotUtf8 { .. }));
+    let is_unreadable = || {
+        matches!(text::decode(&reply.body, BODY_MAX_BYTES), Err(TextError::NotUtf8 { .. } | TextError::UnmarkedUtf16))
+    };
     if packed(&reply.headers) == Packed::Other && is_unreadable() {
         let name = String::from_utf8_lossy(reply.headers[CONTENT_ENCODING].as_bytes());
         return Err(BodyError::Compression(name.into_owned()));
     }
     let declared = content_type(reply).and_then(text::declared_charset);
-    Ok(text::decode_as(&reply.body, declared.unwrap_or(UTF_8), BODY_MAX_BYTES)?)
+    let text = text::decode_as(&reply.body, declared.unwrap_or(UTF_8), BODY_MAX_BYTES)?;
+    // Nearly any bytes are valid UTF-16, but only in the right byte order do they begin like JSON, with ASCII.
+    if let Some(charset) = declared.filter(|charset| [UTF_16LE, UTF_16BE].contains(charset))
+        && text.starts_with(|first: char| !first.is_ascii())
+        && is_meant_as_json(reply)
+    {
+        return Err(BodyError::WrongCharset(charset.name()));
+    }
+    Ok(text)
 }
 
 #[cfg(test)]
@@ -233,6 +245,8 @@ mod tests {
             (("content-type", "application/json; charset=utf-8"), b"\"M\xFCller\"".to_vec(), "not UTF-8"),
             (("content-type", "application/json; charset=Shift_JIS"), b"\"\x81\"".to_vec(), "Shift_JIS text with"),
             (json, utf16(ORDER, u16::to_le_bytes), "without a byte-order mark"),
+            (("content-type", "application/json; charset=utf-16"), utf16(ORDER, u16::to_be_bytes), "JSON in UTF-16LE"),
+            (("content-type", "application/json; charset=utf-16"), b"{\"a\":12}".to_vec(), "JSON in UTF-16LE"),
             (json, packed[..packed.len() - 9].to_vec(), "gzip"),
             (json, gzip(&vec![b' '; 4 * BODY_MAX_BYTES]), "more than"),
             (json, vec![b' '; BODY_MAX_BYTES + 1], "more than"),

@@ -115,9 +115,7 @@ fn check_length(text: &[u8], max_bytes: usize) -> Result<(), TextError> {
 /// UTF-16 without a mark can be valid UTF-8, and a parser would then complain of something else.
 fn reject_wide(text: &[u8]) -> Result<(), TextError> {
     match text {
-        [0, 1..=255, ..] | [1..=255, 0, ..] => {
-            Err(TextError::NoText { what: "binary data, or UTF-16 without a byte-order mark", fix: "save it as UTF-8" })
-        }
+        [0, 1..=255, ..] | [1..=255, 0, ..] => Err(TextError::UnmarkedUtf16),
         _ => Ok(()),
     }
 }

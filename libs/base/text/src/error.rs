@@ -26,6 +26,9 @@ pub enum TextError {
         /// The line's text; � stands for what cannot be read.
         found: String,
     },
+    /// One of its first two bytes is zero.
+    #[error("this is binary data, or UTF-16 without a byte-order mark; expected UTF-8, or UTF-16 with such a mark")]
+    UnmarkedUtf16,
     /// Bytes that are not valid in this other encoding.
     #[error("{0} text with an incomplete or invalid character; expected valid {0}, or UTF-8")]
     Malformed(&'static str),

@@ -89,7 +89,7 @@ fn what_is_no_text_says_what_it_is() {
         let error = decode(bytes, MAX).unwrap_err().to_string();
         assert!(error.contains(named) && (error.contains("expected")), "{named}: {error}");
     }
-    assert!(matches!(plain(b"{\0}\0", MAX), Err(TextError::NoText { .. })));
+    assert_eq!(plain(b"{\0}\0", MAX), Err(TextError::UnmarkedUtf16));
     assert!(reader(&b"l\0b\0"[..]).is_err_and(|error| error.to_string().contains("UTF-16")));
     // Bytes of a code page are left unchanged for the caller.
     assert_eq!(*plain(b"1;Caf\xE9", MAX).unwrap(), *b"1;Caf\xE9");

@@ -279,9 +279,16 @@ fn hint(line: &str) -> &'static str {
         "; indent with spaces, not tabs"
     } else if line.len() > LINE_MAX {
         ""
+    } else if line.contains(|letter: char| letter.is_control() && !letter.is_whitespace()) {
+        "; remove the control character, or write it in double quotes as an escape, such as \"\\e\""
+    } else if content.starts_with(['}', ']']) {
+        "; indent a closing bracket further than the name of its field"
     } else if line.match_indices("${").any(is_bare) {
         "; put a value with ${…} in quotes if it stands inside {…} or […], or contains \": \""
-    } else if value.starts_with(['*', '&', '@', '`', '%', '>', '|', '\'', '"']) || value.contains(": ") {
+    } else if value.starts_with(['*', '&', '@', '`', '%', '>', '|', '\'', '"'])
+        || value.contains(": ")
+        || ["[>", "[|"].iter().any(|start| value.starts_with(start))
+    {
         "; if the value is a text, put all of it in quotes"
     } else {
         "; check the indentation, and the line before"

@@ -2,7 +2,9 @@
 
 use std::cmp::Ordering;
 
-use jiff::Timestamp;
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+use jiff::fmt::temporal::Pieces;
 use minijinja::Value;
 use minijinja::value::ValueKind;
 
@@ -161,8 +163,13 @@ fn comparison_named(test: &str) -> Option<Comparison> {
     })
 }
 
-/// The time in a text such as `2026-12-01T09:30:00+02:00`. It must have a zone.
-pub(super) fn parse_time(value: &Value) -> Option<Timestamp> {
+/// Unix time 0. Times count from it, because jiff's `Timestamp` ends before `9999-12-31`, which people write for "never".
+pub(super) const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
+/// The Unix time in a text such as `2026-12-01T09:30:00+02:00`. It must have a zone.
+pub(super) fn parse_time(value: &Value) -> Option<SignedDuration> {
     let has_shape = |text: &&str| text.len() <= TIME_MAX && text.as_bytes().get(13) == Some(&b':');
-    value.as_str().filter(has_shape)?.parse().ok()
+    let pieces = Pieces::parse(value.as_str().filter(has_shape)?).ok()?;
+    let local = pieces.date().to_datetime(pieces.time()?);
+    Some(local.duration_since(EPOCH) - SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into()))
 }

@@ -1,11 +1,11 @@
 //! `now()`, and arithmetic with times. A time is an RFC 3339 text, so it passes through JSON unchanged.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use minijinja::Value;
 use text::duration::{NoDuration, TEXT_MAX, duration_ms};
 
 use super::budget::CALL;
-use super::compare::parse_time;
+use super::compare::{EPOCH, parse_time};
 use super::value::{parse_number, rounded};
 use super::warnings::show;
 use super::{Arguments, Evaluator, invalid};
@@ -19,8 +19,8 @@ impl Evaluator<'_> {
     pub(super) fn now(&mut self) -> Result<Value, NoValue> {
         self.budget.spend(CONVERSION)?;
         let unix_ms = self.item(self.names, &NOW.into())?.as_i64();
-        let now = unix_ms.and_then(|unix_ms| Timestamp::from_millisecond(unix_ms).ok());
-        now.map(text_of).ok_or_else(|| invalid("now() is not available in this place"))
+        let now = unix_ms.map(SignedDuration::from_millis);
+        now.and_then(text_of).ok_or_else(|| invalid("now() is not available in this place"))
     }
 
     /// A time plus or minus a duration, or the seconds between two times. `None` for any other operation.
@@ -36,7 +36,7 @@ impl Evaluator<'_> {
         let (time, other) = match (operator, parse_time(left), parse_time(right)) {
             (Operator::Subtract, Some(left), Some(right)) => {
                 self.budget.spend(CONVERSION)?;
-                return Ok(Some(seconds_of(left.duration_since(right))));
+                return Ok(Some(seconds_of(left - right)));
             }
             (_, Some(time), _) => (time, right),
             (Operator::Add, None, Some(time)) => (time, left),
@@ -52,7 +52,7 @@ impl Evaluator<'_> {
             _ => time.checked_sub(duration),
         };
         // RFC 3339 has no negative years.
-        let moved = moved.ok().map(text_of).filter(|text| parse_time(text).is_some());
+        let moved = moved.and_then(text_of).filter(|text| parse_time(text).is_some());
         moved.map(Some).ok_or_else(|| invalid("the time is out of range"))
     }
 
@@ -73,7 +73,7 @@ impl Evaluator<'_> {
         arguments.expect_none("seconds")?;
         self.budget.spend(CONVERSION)?;
         match parse_time(value) {
-            Some(time) => Ok(seconds_of(time.as_duration())),
+            Some(time) => Ok(seconds_of(time)),
             None => duration_of(value).map(seconds_of),
         }
     }
@@ -104,6 +104,7 @@ fn seconds_of(duration: SignedDuration) -> Value {
     }
 }
 
-fn text_of(time: Timestamp) -> Value {
-    time.to_string().into()
+/// `None` after the year 9999.
+fn text_of(unix_time: SignedDuration) -> Option<Value> {
+    Some(format!("{}Z", EPOCH.checked_add(unix_time).ok()?).into())
 }

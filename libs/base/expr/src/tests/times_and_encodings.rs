@@ -19,6 +19,9 @@ fn times_move_by_durations_and_differ_by_seconds() {
         ("data.due - now()", "3634.75"),
         ("now() - (now() + '1h')", "-3600"),
         ("now() < data.due and data.due - now() > '1h'|seconds", "true"),
+        ("'9999-12-31T00:00:00Z' + '1h'", r#""9999-12-31T01:00:00Z""#),
+        ("'9999-12-31T23:59:59Z'|seconds", "253402300799"),
+        ("'9999-12-31T23:00:00Z' < '9999-12-31T23:30:00+02:00'", "false"),
         ("data.due|seconds", "1763708400"),
         ("data.due + ' sharp'", r#""2025-11-21T08:00:00+01:00 sharp""#),
     ] {
@@ -33,6 +36,7 @@ fn times_move_by_durations_and_differ_by_seconds() {
         ("now() + 1e300", "out of range"),
         ("now() + '3000000d'", "out of range"),
         ("now() - '3000000d'", "out of range"),
+        ("'9999-12-31T23:59:59Z' + 1", "out of range"),
         ("[1]|seconds", "expected seconds"),
     ] {
         let error = render(expression, &values).result.unwrap_err().to_string();

@@ -80,7 +80,7 @@ pub fn body_text(format: BodyFormat, body: &[u8], unpacked_max_bytes: usize) -> 
     };
     text.map_err(|error| match error {
         TextError::TooLarge { .. } => ApiError::too_large(format!("the request body: {error}")),
-        TextError::NoText { .. } => {
+        TextError::NoText { .. } | TextError::UnmarkedUtf16 => {
             ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("the request body: {error}"))
         }
         _ => ApiError::malformed(format!("the request body: {error}")),
