@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 
-use cold::ColdSort;
 use domain::chargers::{by_turn, can_wait};
 use domain::drone::Drone;
 use domain::geo::Point;
@@ -89,7 +88,7 @@ impl<'a> Chargers<'a> {
             .collect();
         // Drones at a charge point are served in order of arrival. A drone without an arrival time has just come, so it is last.
         let since = |drone: &Drone| drone.charge_since.unwrap_or(f64::INFINITY);
-        coming.cold_sort_by(|(a, _, a_min), (b, _, b_min)| {
+        coming.sort_by(|(a, _, a_min), (b, _, b_min)| {
             (a_min.total_cmp(b_min)).then_with(|| by_turn((a, since(a)), (b, since(b))))
         });
         for (drone, at, arrival_min) in coming {

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clock::Timestamp;
-use cold::ColdCollect;
 use db::{Database, DbError, Transaction};
 use db_service::{Retention, SizeLimit};
 use domain::alert::KEEP_ENDED;
@@ -94,7 +93,7 @@ fn delete_distributions(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLim
         let deadline = ended.completed_at + tenant::retention(ended.retention_days);
         ((deadline, ended.id.clone()), ended)
     };
-    let mut oldest: BTreeMap<_, _> = retention::oldest_of_each(tx)?.into_iter().map(by_deadline).cold_collect();
+    let mut oldest: BTreeMap<_, _> = retention::oldest_of_each(tx)?.into_iter().map(by_deadline).collect();
     let mut deleted = 0;
     while deleted < BATCH
         && let Some(((deadline, _), ended)) = oldest.pop_first()

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use cold::ColdSort;
 use domain::order::{NewOrder, Problem, REFERENCE_MAX_BYTES};
 use order_file::{BadLine, EXPECTED_TIME, Notes, SEC_MAX};
 use serde_json::Value;
@@ -83,7 +82,7 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
     }));
     ensure!(!timed.is_empty(), "{} has no orders", what());
     if needed {
-        timed.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
+        timed.sort_by(|a, b| a.0.total_cmp(&b.0));
     }
     let first_sec = timed[0].0;
     let recorded = |(sec, order, key): (f64, NewOrder, Option<String>)| RecordedOrder {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use api_common::chain::Chain;
 use axum::extract::{FromRequestParts, State};
-use cold::ColdCollect;
 use distributor_api::Creator;
 use distributor_api::submission::Target;
 use http::request::Parts;
@@ -99,7 +98,7 @@ impl App {
 
     /// Warns of the targets that bypass the masks of a registered destination. Only those with an endpoint cost a read.
     pub(super) async fn warn_of_targets(&self, warnings: &Warnings, caller: &Caller, targets: &[Target]) {
-        let direct: BTreeSet<_> = targets.iter().filter_map(DirectAddress::of_target).cold_collect();
+        let direct: BTreeSet<_> = targets.iter().filter_map(DirectAddress::of_target).collect();
         if !direct.is_empty() {
             let caller = caller.clone();
             self.warn(warnings, move |cx| addresses::bypassed_masks(cx, &caller, &direct)).await;

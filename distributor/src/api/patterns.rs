@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use api_common::nearest;
-use cold::ColdCollect;
 use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
@@ -66,7 +65,7 @@ pub(super) fn warn(field: &str, patterns: &[String], events: Events, registered:
 pub(super) fn warn_of_near_types(submissions: &[Submission], registered: &[String], warnings: &Warnings) {
     let registered: Vec<&str> = registered.iter().map(String::as_str).collect();
     let names = submissions.iter().map(|submission| submission.data_type.as_str());
-    let others: BTreeSet<&str> = names.filter(|name| !registered.contains(name)).cold_collect();
+    let others: BTreeSet<&str> = names.filter(|name| !registered.contains(name)).collect();
     for name in others.into_iter().take(NEAR_TYPES_MAX) {
         if let Some(meant) = nearest(name, &registered) {
             warnings.add(format!(

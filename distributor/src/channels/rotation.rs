@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clock::Timestamp;
-use cold::ColdSort;
 use lru::LruCache;
 use parking_lot::Mutex;
 
@@ -67,7 +66,7 @@ impl Rotation {
     fn take_turn(&mut self, now: Timestamp) -> Vec<usize> {
         let count = self.urls.len();
         let mut order: Vec<usize> = (0..count).map(|step| (self.next + step) % count).collect();
-        order.cold_sort_by_key(|index| self.avoided_until[*index].filter(|until| *until > now));
+        order.sort_by_key(|index| self.avoided_until[*index].filter(|until| *until > now));
         self.next = order[0] + 1;
         if let Some(until) = &mut self.avoided_until[order[0]] {
             // Only this message finds out whether the endpoint is back.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use cold::ColdSort;
 use db::Transaction;
 use distributor_api::DestinationId;
 use distributor_api::distribution::{
@@ -78,7 +77,7 @@ pub(crate) fn stats(tx: &mut dyn Transaction, caller: &Caller, hours: u32, now: 
         }
         let groups = groups.into_iter().filter(|(_, totals)| totals.all.count() > 0);
         let mut groups: Vec<_> = groups.map(|(name, totals)| (name.to_owned(), totals)).collect();
-        groups.cold_sort_by_key(|(_, totals)| Reverse(totals.all.count()));
+        groups.sort_by_key(|(_, totals)| Reverse(totals.all.count()));
         groups.truncate(STATS_MAX);
         Ok(groups)
     };

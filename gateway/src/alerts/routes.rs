@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use cold::ColdSort;
 use domain::alert::{Alert, AlertId, AlertKind, AlertList, lost_parcel_key};
 use domain::keys::{self, ENDED_ALERT_PREFIX};
 use kv_client::KvError;
@@ -141,7 +140,7 @@ async fn ended(alerts: &Alerts) -> Result<(Vec<Alert>, bool), ApiError> {
             break;
         }
     }
-    items.cold_sort_by(|a, b| a.id.cmp(&b.id));
+    items.sort_by(|a, b| a.id.cmp(&b.id));
     items.dedup_by(|a, b| a.id == b.id);
     Ok((items, after.is_some()))
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use cold::ColdSort;
 use domain::keys::{DISPATCHER_ALIVE, DISPATCHER_PREFIX};
 use domain::presence::DispatcherPresence;
 use kv_client::Kv;
@@ -110,7 +109,7 @@ impl Dispatchers {
         .map_err(|error| api_error(&error))?;
         let records = records.into_good();
         let mut items: Vec<_> = records.map(|record| Dispatcher::new(record.value, now)).collect();
-        items.cold_sort_by_key(|item| item.state);
+        items.sort_by_key(|item| item.state);
         Ok(Arc::new(DispatcherList {
             now,
             dispatching: alive.is_some(),

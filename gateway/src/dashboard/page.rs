@@ -7,7 +7,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::LazyLock;
 
 use axum::response::{IntoResponse, Response};
-use cold::ColdCollect;
 use http::header::{CONTENT_SECURITY_POLICY, InvalidHeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue};
 use service::http::ApiError;
@@ -40,7 +39,7 @@ const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/dashboard_fil
 
 /// The paths of the dashboard's subfolders.
 pub(crate) fn folders() -> BTreeSet<&'static str> {
-    FILES.iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.0)).cold_collect()
+    FILES.iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.0)).collect()
 }
 
 fn media_type(name: &str) -> &'static str {

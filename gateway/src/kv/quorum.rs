@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cold::ColdCollect;
 use kv_api::{NodeRole, RawValue, Zones};
 use kv_client::Kv;
 use serde::Deserialize;
@@ -102,7 +101,7 @@ pub(crate) fn no_quorum_reason(cluster: &RawValue) -> Option<String> {
     let up = cluster.members().filter(|node| node.up).count();
     // As many nodes could be missing from one zone without harm.
     let zones: BTreeSet<&str> =
-        (cluster.members()).filter(|node| !node.up).filter_map(|node| node.zone.as_deref()).cold_collect();
+        (cluster.members()).filter(|node| !node.up).filter_map(|node| node.zone.as_deref()).collect();
     let place = match zones.len() {
         0 | 1 => String::new(),
         _ => format!(", and the others are in several availability zones ({})", Vec::from_iter(zones).join(", ")),

@@ -1,6 +1,5 @@
 //! Renders JSON schemas as HTML. A reference becomes a link and is never followed, so types may be recursive.
 
-use cold::ColdSort;
 use serde_json::Value;
 use service::http::openapi::fields;
 
@@ -94,7 +93,7 @@ pub(super) fn rows(schema: &Value, path: &str, prefix: &str) -> String {
     let child = |name: &str| format!("{path}{}{}", if path.is_empty() { "" } else { "." }, escaped(name));
     let is_optional = |name: &str| !items(&schema["required"]).iter().any(|required| required == name);
     let mut properties: Vec<_> = fields(&schema["properties"]).collect();
-    properties.cold_sort_by_key(|(name, _)| is_optional(name));
+    properties.sort_by_key(|(name, _)| is_optional(name));
     for (name, field) in properties {
         let optional = if is_optional(name) { " <small>optional</small>" } else { "" };
         let path = child(name);

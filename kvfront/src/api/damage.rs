@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use cold::ColdSort;
 use kv_api::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, RescueAnswer, RescueBody};
 use register::Key;
 use service::http::{ApiError, Json, Warnings, detached};
@@ -25,7 +24,7 @@ pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, A
     let (mut listing, mut report, started) = (DamageListing::new(coordinator), DamageReport::default(), Instant::now());
     while let Some(page) = listing.next().await {
         report.keys.extend(page.iter().map(|damaged| entry(coordinator, damaged)));
-        report.keys.cold_sort_by_key(|key| key.restorable);
+        report.keys.sort_by_key(|key| key.restorable);
         report.truncated |= report.keys.len() > MAX_DAMAGE_REPORT_KEYS;
         report.keys.truncate(MAX_DAMAGE_REPORT_KEYS);
         if report.truncated && started.elapsed() > SEARCH_TIME {

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cold::ColdSort;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::identity::{IdentityReport, Mismatch, Reached, Verdict, identify};
 use register::membership::may_set_up;
@@ -157,7 +156,7 @@ impl Discovery {
             }
         }
         // All kvfronts use this order, so of two that disagree, one stops at the first node.
-        assignments.cold_sort_by_key(|(_, assignment)| assignment.incarnation);
+        assignments.sort_by_key(|(_, assignment)| assignment.incarnation);
         let mut assigned = Vec::new();
         for (node, assignment) in assignments {
             let result = transport.assign(node, &assignment).await;

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cold::ColdSort;
 use kv_api::check_codes::{CLOCK_SET_BACK, NO_ROOM, OWN_CLOCK_DIFFERS};
 use service::Heartbeat;
 use service::tasks::FAILED;
@@ -129,7 +128,7 @@ fn cause(coordinator: &Coordinator) -> (&'static str, String) {
 fn own_clock_error(statuses: &[NodeStatus], minority: usize) -> Option<String> {
     let skewed = statuses.iter().filter(|status| status.is_skewed);
     let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();
-    ahead_ms.cold_sort();
+    ahead_ms.sort();
     let median_ms = *ahead_ms.get(ahead_ms.len() / 2)?;
     let same_direction = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
     let direction = if median_ms > 0 { "behind" } else { "ahead of" };

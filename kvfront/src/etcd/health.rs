@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cold::ColdCollect;
 use etcd::Health;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -190,5 +189,5 @@ fn name_of(member: &Health) -> &str {
 
 /// The alarms of the members that are up. One that is down may not know that an alarm was disarmed.
 fn alarms(members: &[Health]) -> BTreeSet<&str> {
-    members.iter().filter(|member| member.is_up()).flat_map(Health::alarms).cold_collect()
+    members.iter().filter(|member| member.is_up()).flat_map(Health::alarms).collect()
 }

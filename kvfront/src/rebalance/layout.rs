@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use cold::ColdSort;
 use kv_api::{MAX_RING_NODES, NodeDescription, NodeEntry, RingBody};
 use register::reconfiguration::{Document, Layout, Member, split_zone};
 
@@ -109,7 +108,7 @@ pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) 
             assign_seats(ring, wanted)
         }
     };
-    nodes.cold_sort();
+    nodes.sort();
     zone_sizes::check(&nodes).map_err(|problem| in_nodes(Problem::Zones(problem)))?;
     let rf = body.rf.unwrap_or(ring.rf);
     Ok(Layout { nodes, rf })

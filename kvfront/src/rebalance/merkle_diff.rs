@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cold::ColdCollect;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::Standing;
 use register::partition::PARTITIONS;
@@ -71,7 +70,7 @@ impl<'a> TreeComparison<'a> {
                 break;
             }
             sleep(COMPARE_AGAIN_AFTER).await;
-            let before: BTreeSet<u32> = leaves.iter().map(|leaf| leaf.number).cold_collect();
+            let before: BTreeSet<u32> = leaves.iter().map(|leaf| leaf.number).collect();
             let mut partitions: Vec<usize> = leaves.iter().map(Leaf::partition).collect();
             partitions.dedup();
             leaves = self.leaves_of(&partitions, is_in_sync).await;

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use cold::ColdSort;
 use register::reconfiguration::{Member, split_zone};
 
 /// More nodes than this are a mistake in `BACKENDS`.
@@ -151,12 +150,12 @@ impl Backend {
     pub fn parse_list(list: &str) -> Result<Vec<Self>, RingError> {
         let mut backends =
             list.split(',').filter(|entry| !entry.trim().is_empty()).map(Self::parse).collect::<Result<Vec<_>, _>>()?;
-        backends.cold_sort();
+        backends.sort();
         if let Some(pair) = backends.windows(2).find(|pair| pair[0].name == pair[1].name) {
             return Err(RingError::Duplicate(pair[0].name.to_string()));
         }
         let mut by_url: Vec<&Self> = backends.iter().collect();
-        by_url.cold_sort_by(|a, b| a.url.cmp(&b.url));
+        by_url.sort_by(|a, b| a.url.cmp(&b.url));
         if let Some(pair) = by_url.windows(2).find(|pair| pair[0].url == pair[1].url) {
             return Err(RingError::DuplicateUrl {
                 url: pair[0].url.to_string(),

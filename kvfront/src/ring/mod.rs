@@ -20,7 +20,6 @@ mod tests;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use cold::ColdSort;
 use register::partition::partition_of;
 use register::paxos::quorum::List;
 use register::reconfiguration::{Adoption, Document, Layout, Member, Stage, ZONES_MARK, Zones};
@@ -120,7 +119,7 @@ impl Ring {
     /// # Errors
     /// There are no nodes, or `rf` does not fit them.
     pub fn new(mut backends: Vec<Backend>, rf: usize) -> Result<Self, RingError> {
-        backends.cold_sort();
+        backends.sort();
         let member = |backend: &Backend| Member {
             name: Arc::clone(&backend.name),
             url: Arc::clone(&backend.url),

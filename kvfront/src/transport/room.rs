@@ -1,7 +1,5 @@
 //! Explains what fails because the disk or the memory of some nodes is full.
 
-use cold::ColdSort;
-
 use super::{Lifecycle, SpaceStatus, Transport};
 use crate::ring::Preference;
 
@@ -78,7 +76,7 @@ impl Transport {
 
     fn names(&self, nodes: impl Iterator<Item = usize>) -> Option<String> {
         let mut names: Vec<&str> = nodes.map(|node| &*self.ring.backends()[node].name).collect();
-        names.cold_sort();
+        names.sort();
         (!names.is_empty()).then(|| names.join(", "))
     }
 }

@@ -32,7 +32,6 @@ mod ring_transition_tests;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use cold::ColdCollect;
 use register::hash::stable_hash;
 use register::message::{AcceptedChange, Held};
 use register::{Ballot, HlcTime, Key};
@@ -427,7 +426,7 @@ impl Merger {
             let newest = newest_first.find(|newer| newer.key == recent.key)?;
             Some((newest.key, newest.version))
         };
-        let delivered: BTreeMap<u64, Ballot> = listed.filter_map(newest_of).cold_collect();
+        let delivered: BTreeMap<u64, Ballot> = listed.filter_map(newest_of).collect();
         let (undecided_up_to, all_undecided_up_to) = self.undecided_bounds();
         let known = |(feed, cursor): (&FeedProgress, &Option<Cursor>)| cursor.map(|cursor| (feed.name_hash, cursor));
         let mut cursors: Vec<_> = self.feeds.iter().zip(&cursors).filter_map(known).collect();

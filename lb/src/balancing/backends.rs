@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use cold::ColdSort;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -395,7 +394,7 @@ impl Backends {
         let _guard = self.update_lock.lock();
         let old = self.list();
         let mut addrs = addrs.to_vec();
-        addrs.cold_sort();
+        addrs.sort();
         addrs.dedup();
         addrs.truncate(BACKENDS_MAX);
         if old.iter().map(|backend| backend.addr).eq(addrs.iter().copied()) {

@@ -4,8 +4,6 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use cold::ColdSort;
-
 use crate::balancing::backends::{Backend, Backends};
 use crate::balancing::expected_service::ExpectedService;
 use crate::balancing::target::PathRoute;
@@ -45,7 +43,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     pub(crate) fn new(gateways: Service, mut others: Vec<(String, Service)>) -> Self {
-        others.cold_sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
+        others.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
         Self { gateways, others }
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::extract::State;
-use cold::ColdCollect;
 use db::Transaction;
 use error::Error;
 use service::http::{ApiError, Json, Path, Warnings, detached};
@@ -144,7 +143,7 @@ impl Erasure {
         let last = person_workflows.get(BATCH - 1).map(|last| last.id.clone());
         let ids = person_workflows.into_iter().map(|found| found.root_id.unwrap_or(found.id));
         let (mut roots, mut ended) = (Roots::default(), Vec::new());
-        for id in ids.cold_collect::<BTreeSet<_>>() {
+        for id in ids.collect::<BTreeSet<_>>() {
             match deletion::lock(tx, &self.person.owner, &id)? {
                 Some(root) if root.status.has_ended() => ended.push(root),
                 Some(root) => _ = roots.running.insert(root.id),

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use api_common::chain::Chain;
 use api_common::{Finding, Mistakes, TenantId};
-use cold::ColdCollect;
 use error::ErrorKind;
 use service::http::Json;
 use workflow_api::checks::Report;
@@ -33,7 +32,7 @@ pub(super) async fn validate(
         review.check_input(input);
     }
     let references = review.references().to_vec();
-    let referents: BTreeSet<_> = references.iter().map(|reference| reference.referent.clone()).cold_collect();
+    let referents: BTreeSet<_> = references.iter().map(|reference| reference.referent.clone()).collect();
     let missing = app.read(move |engine, tx| definitions::missing(engine, tx, &owner, referents.iter()));
     for (referent, issue) in missing.await? {
         let first = references.iter().find(|reference| reference.referent == referent);

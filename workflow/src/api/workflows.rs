@@ -7,7 +7,6 @@ use api_common::TenantId;
 use api_common::chain::Chain;
 use api_common::checks::take_key;
 use clock::Timestamp;
-use cold::ColdCollect;
 use db::Transaction;
 use error::{Error, Result};
 use http::{HeaderMap, StatusCode};
@@ -241,5 +240,5 @@ pub(super) fn steps(
         items: step.children.filter(|_| matches!(defined.kind, Kind::ForEach(_))).map(|tracker| tracker.counts()),
         warnings: step.warnings,
     });
-    definition.steps.iter().map(|step| step.id.clone()).zip(progress).cold_collect()
+    definition.steps.iter().map(|step| step.id.clone()).zip(progress).collect()
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use api_common::{TenantId, nearest};
 use clock::Timestamp;
-use cold::ColdCollect;
 use db::Transaction;
 use error::{Error, Result};
 use workflow_api::{DefinitionId, DefinitionStatus, ServiceName};
@@ -52,7 +51,7 @@ pub(crate) fn warnings(
     now: Timestamp,
 ) -> Result<Vec<String>> {
     let mut warnings = definition.warnings.clone();
-    let referents: BTreeSet<_> = definition.references.iter().map(|reference| &reference.referent).cold_collect();
+    let referents: BTreeSet<_> = definition.references.iter().map(|reference| &reference.referent).collect();
     let missing = missing(engine, tx, owner, referents)?;
     warnings.extend(missing.into_iter().map(|(_, issue)| issue));
     warnings.extend(stored.and_then(|stored| status_warning(&stored.version, stored.status)));

@@ -7,7 +7,6 @@ use std::collections::HashMap;
 
 use api_common::TenantId;
 use clock::Timestamp;
-use cold::ColdSort;
 use db::Transaction;
 use db_service::vault::Vault;
 use error::Result;
@@ -40,7 +39,7 @@ pub(super) fn record(
     let state = &workflow.state;
     let mut changed: Vec<_> = before.steps.iter().collect();
     // The end of a running step is the cause of the other changes.
-    changed.cold_sort_by_key(|(number, was)| (was.status != StepStatus::Running, *number));
+    changed.sort_by_key(|(number, was)| (was.status != StepStatus::Running, *number));
     let of_steps = changed
         .into_iter()
         .flat_map(|(number, was)| of_step(was, &state.steps[*number]).map(move |kind| (kind, Some(*number))));

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::mem::replace;
 
-use cold::ColdCollect;
 use workflow_api::StepStatus;
 use workflow_document::definition::Definition;
 
@@ -59,7 +58,7 @@ impl Graph {
     }
 
     pub(super) fn update(&mut self, definition: &Definition, states: &[StepState], stale: BTreeSet<usize>) {
-        let positions: BTreeSet<usize> = stale.into_iter().map(|number| self.nodes[number].position).cold_collect();
+        let positions: BTreeSet<usize> = stale.into_iter().map(|number| self.nodes[number].position).collect();
         self.update_ready(definition, states, positions.clone());
         self.update_needed(definition, states, positions);
     }

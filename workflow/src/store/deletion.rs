@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use api_common::TenantId;
-use cold::ColdCollect;
 use db::{DbError, Transaction, params, select};
 use jobs::JobState;
 use serde::{Deserialize, Serialize};
@@ -126,7 +125,7 @@ fn delete(tx: &mut dyn Transaction, workflows: &[Candidate], cause: Cause) -> Re
         // A queued start may still need a document, so retention gives it time.
         return Ok(());
     }
-    let documents: BTreeSet<&str> = workflows.iter().map(|workflow| &*workflow.document_hash).cold_collect();
+    let documents: BTreeSet<&str> = workflows.iter().map(|workflow| &*workflow.document_hash).collect();
     documents.into_iter().try_for_each(|hash| delete_document(tx, hash))
 }
 

@@ -1,7 +1,6 @@
 //! Registered services.
 
 use api_common::TenantId;
-use cold::ColdSort;
 use db::{DbError, Transaction, params, select};
 use serde::Serialize;
 use workflow_api::services::{Endpoint, Service};
@@ -55,7 +54,7 @@ pub(crate) fn list(
     let mut all: Vec<Service> = tx.query_as(sql, params![owner])?;
     all.extend(configured.iter().map(|(name, endpoint)| Service::new(name.clone(), endpoint.clone())));
     // The sort is stable, so a registered service stays before the configured one of its name.
-    all.cold_sort_by(|one, other| one.name.cmp(&other.name));
+    all.sort_by(|one, other| one.name.cmp(&other.name));
     all.dedup_by(|later, first| later.name == first.name);
     Ok(all)
 }

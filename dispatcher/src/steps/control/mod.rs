@@ -8,7 +8,6 @@ pub(crate) mod rule;
 
 use std::collections::{BTreeSet, HashMap};
 
-use cold::ColdCollect;
 use domain::control::stops::Stop;
 use domain::delivery::Delivery;
 use domain::drone::Drone;
@@ -100,7 +99,7 @@ pub(crate) async fn stand_down(state: &mut State) -> Result<(), KvError> {
 /// The drone is written first, so that a confirmation of loading decides the race. Reconciling finishes the job after a crash in
 /// between, and lets the drone resume an order that another dispatcher has seen picked up meanwhile.
 async fn withdraw_orders(state: &mut State) -> Result<(), KvError> {
-    let ids: BTreeSet<String> = withdrawable(state).map(|(order, _)| order.id.clone()).cold_collect();
+    let ids: BTreeSet<String> = withdrawable(state).map(|(order, _)| order.id.clone()).collect();
     if ids.is_empty() {
         return Ok(());
     }

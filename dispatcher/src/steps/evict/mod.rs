@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use cold::ColdSort;
 use domain::delivery::Delivery;
 use kv_client::KvError;
 
@@ -59,6 +58,6 @@ fn by_precedence<'a>(state: &'a State, promised: &[Promise], now: f64) -> Vec<&'
     let mut turn =
         |order: &Delivery| *counts.entry(order.drone_type()).and_modify(|count| *count += 1).or_insert(0_usize);
     let mut turns: Vec<_> = orders.into_iter().map(|order| (turn(order), order)).collect();
-    turns.cold_sort_by_key(|(turn, _)| *turn);
+    turns.sort_by_key(|(turn, _)| *turn);
     turns.into_iter().map(|(_, order)| order).chain(state.mirror.waiting(Screening::Blocked)).collect()
 }

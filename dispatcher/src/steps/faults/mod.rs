@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys;
@@ -124,7 +123,7 @@ async fn note_old_parcels(state: &mut State) -> Result<(), KvError> {
 /// Takes from faulty drones the orders that they have not picked up, and plans their charging, which no policy sees.
 pub(crate) async fn relieve_faulty(state: &mut State) -> Result<(), KvError> {
     let now = state.now();
-    let ids: BTreeSet<String> = relievable(state, now).map(|(order, _)| order.id.clone()).cold_collect();
+    let ids: BTreeSet<String> = relievable(state, now).map(|(order, _)| order.id.clone()).collect();
     if !ids.is_empty() {
         // The mirror may not know yet that a parcel was picked up.
         state.read_orders(&ids, now).await?;

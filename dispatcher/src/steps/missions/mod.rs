@@ -8,7 +8,6 @@ mod rule;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use cold::ColdCollect;
 use domain::delivery::{Delivery, REASON_OUT_OF_RANGE};
 use domain::drone::Drone;
 use domain::events::DeliveryEvent;
@@ -80,8 +79,7 @@ async fn check_missions(state: &mut State, now: f64) -> Result<(), KvError> {
         }
         // The mirror may not know yet that a parcel was picked up, or that its order has ended.
         let orders = todo.iter().filter_map(|correction| correction.order_id.clone());
-        let orders: BTreeSet<String> =
-            orders.filter(|id| kv_api::check_key(&keys::delivery(id)).is_ok()).cold_collect();
+        let orders: BTreeSet<String> = orders.filter(|id| kv_api::check_key(&keys::delivery(id)).is_ok()).collect();
         state.read_orders(&orders, now).await?;
         let drones = todo.iter().filter_map(|correction| state.mirror.drones.get(&correction.next.id));
         let confirmed = corrections(state, drones, now);

@@ -15,7 +15,6 @@ mod rule;
 
 use std::collections::HashMap;
 
-use cold::ColdSort;
 use domain::delivery::Delivery;
 use domain::delivery::assignment::AssignmentRequest;
 use domain::drone::Drone;
@@ -56,7 +55,7 @@ impl Reconcile {
             .filter(|(_, since)| now - **since >= RECONCILE_GRACE_SEC)
             .map(|(suspect, _)| suspect.clone())
             .collect();
-        overdue.cold_sort();
+        overdue.sort();
         self.suspects = suspects;
         if overdue.is_empty() { Ok(()) } else { repair_all(state, overdue, now).await }
     }

@@ -5,7 +5,6 @@
 
 use std::collections::HashSet;
 
-use cold::ColdSort;
 use dispatch_policies::policy::coverage::{LATTICE, spare_km};
 use dispatch_policies::{AllFit, Demand, Heading, Optimal, Policy};
 use domain::delivery::Leg;
@@ -129,7 +128,7 @@ pub(crate) fn plan(snapshot: &Snapshot<'_>, promised: &[Promise], demand: &Deman
         .filter(|wish| shift_km(wish) > SHIFT_MIN_KM)
         .filter(|(drone, _)| range_km(drone, rules) > SHIFT_MIN_KM && is_movable(drone, zones))
         .collect();
-    targets.cold_sort_by(|a, b| shift_km(b).total_cmp(&shift_km(a)));
+    targets.sort_by(|a, b| shift_km(b).total_cmp(&shift_km(a)));
     (targets.into_iter().take(MOVES_MAX))
         .filter_map(|(drone, wish)| Some((drone, place_towards(drone, wish, zones, rules)?)))
         .filter(|allowed| shift_km(allowed) > SHIFT_MIN_KM)

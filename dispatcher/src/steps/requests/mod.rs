@@ -7,7 +7,6 @@ pub(crate) mod queues;
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use domain::delivery::Delivery;
 use domain::delivery::assignment::{AssignmentRejection, AssignmentRequest, AssignmentState};
 use domain::drone::Drone;
@@ -47,7 +46,7 @@ fn waiting(state: &State) -> impl Iterator<Item = (&Order, &AssignmentRequest)> 
 /// A rejection is final, and an operator may have resumed the drone just before the request. So the drone is read again.
 async fn reject(state: &mut State) -> Result<(), KvError> {
     let doubted = rejections(state).map(|(_, request, _)| request.drone_id.clone());
-    let mut ids: BTreeSet<String> = doubted.cold_collect();
+    let mut ids: BTreeSet<String> = doubted.collect();
     if ids.is_empty() {
         return Ok(());
     }
@@ -77,7 +76,7 @@ fn rejections(state: &State) -> impl Iterator<Item = (&Delivery, &AssignmentRequ
 
 /// As after a cancellation, the drone is free where it is.
 async fn release(state: &mut State) -> Result<(), KvError> {
-    let ids: BTreeSet<String> = releasable(state).map(|(order, _)| order.id.clone()).cold_collect();
+    let ids: BTreeSet<String> = releasable(state).map(|(order, _)| order.id.clone()).collect();
     if ids.is_empty() {
         return Ok(());
     }

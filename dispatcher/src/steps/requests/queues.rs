@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use cold::ColdSort;
 use domain::delivery::{Delivery, Outlook};
 use domain::drone::{Drone, DroneStatus};
 
@@ -49,7 +48,7 @@ impl<'a> Queues<'a> {
                 return true;
             };
             queue.drone = Some(drone);
-            queue.orders.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
+            queue.orders.sort_by(|a, b| a.0.total_cmp(&b.0));
             false
         });
         let is_requested = |id: &String| queues.by_drone.contains_key(id);

@@ -12,7 +12,6 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use cold::{ColdCollect, ColdSort};
 use domain::drone::{Drone, DroneStatus, DroneType};
 
 use crate::fleet::{Change, DroneChange};
@@ -39,11 +38,11 @@ pub(crate) struct ClassCount {
 pub(crate) fn targets(classes: &BTreeMap<DroneType, ClassCount>, scale: Autoscale) -> BTreeMap<DroneType, usize> {
     let pending: usize = classes.values().map(|class| class.pending).sum();
     let total = wanted(pending, scale.scale_ratio).max(scale.base_active).min(scale.pool_max);
-    let mut targets: BTreeMap<DroneType, usize> = classes.keys().map(|kind| (*kind, 0)).cold_collect();
+    let mut targets: BTreeMap<DroneType, usize> = classes.keys().map(|kind| (*kind, 0)).collect();
     let mut left = total;
     // First one for each class that exists, those with waiting orders first and even beyond the total.
     let mut in_need: Vec<_> = classes.iter().filter(|(_, class)| class.fleet > 0).collect();
-    in_need.cold_sort_by_key(|(_, class)| std::cmp::Reverse(class.pending));
+    in_need.sort_by_key(|(_, class)| std::cmp::Reverse(class.pending));
     for (kind, class) in in_need {
         if left > 0 || class.pending > 0 {
             targets.insert(*kind, 1);
@@ -130,7 +129,7 @@ pub(crate) fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>,
             .filter(|drone| matches!(drone.status, DroneStatus::Inactive | DroneStatus::Retiring))
             .collect();
         // Parked ones first, fuller ones first: a retiring drone may still be short of battery.
-        sleeping.cold_sort_by(|a, b| {
+        sleeping.sort_by(|a, b| {
             let retiring = |drone: &Drone| drone.status == DroneStatus::Retiring;
             retiring(a).cmp(&retiring(b)).then(b.battery.total_cmp(&a.battery)).then_with(|| a.id.cmp(&b.id))
         });
@@ -197,7 +196,7 @@ pub(crate) fn plan_retire(
             .filter(|drone| matches!(drone.status, DroneStatus::Idle | DroneStatus::Charging))
             .collect();
         // Charging ones first, emptier ones first: they are the least use now.
-        free.cold_sort_by(|a, b| {
+        free.sort_by(|a, b| {
             let idle = |drone: &Drone| drone.status == DroneStatus::Idle;
             idle(a).cmp(&idle(b)).then(a.battery.total_cmp(&b.battery)).then_with(|| a.id.cmp(&b.id))
         });

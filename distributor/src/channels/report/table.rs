@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cold::ColdCollect;
 use distributor_api::subscription::ReportType;
 use expr::Json;
 
@@ -82,7 +81,7 @@ fn records(body: &str) -> Option<Spreadsheet> {
         values.into_iter().map(|(path, value)| (column(path), value)).collect()
     };
     let records: Vec<_> = items.iter().map(record).collect();
-    let columns: BTreeSet<&String> = records.iter().flat_map(BTreeMap::keys).cold_collect();
+    let columns: BTreeSet<&String> = records.iter().flat_map(BTreeMap::keys).collect();
     if columns.is_empty() || columns.len().saturating_mul(records.len()) > CELLS_MAX {
         return None;
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use api_common::checks::{ITEMS_MAX, check_texts, hash_of, is_short};
-use cold::ColdCollect;
 use distributor_api::ENDPOINTS_MAX;
 use distributor_api::destination::{ConfigurationChange, Protocol};
 use distributor_api::subscription::Format;
@@ -176,7 +175,7 @@ fn header_value(text: &str) -> Option<HeaderValue> {
 }
 
 fn without_removed(headers: BTreeMap<String, Option<String>>) -> BTreeMap<String, String> {
-    headers.into_iter().filter_map(|(name, value)| Some((name, value?))).cold_collect()
+    headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
 /// Validates the length of an address or a description.

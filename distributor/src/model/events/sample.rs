@@ -1,7 +1,6 @@
 //! Made-up payloads for test messages.
 
 use clock::Timestamp;
-use cold::ColdSort;
 use domain::delivery::DeliveryStatus;
 use expr::{Json, Template};
 use serde_json::{Map, Value, json};
@@ -116,7 +115,7 @@ impl Trial {
     /// A payload of a type without a schema. It has the fields that the template reads, with values that it can use.
     pub(crate) fn guess(&mut self) -> Value {
         let mut paths: Vec<_> = self.texts.iter().flat_map(Template::paths).collect();
-        paths.cold_sort();
+        paths.sort();
         paths.dedup();
         let fields = in_payload(&paths).filter(|names| (1..=DEPTH_MAX).contains(&names.len()));
         let (fields, mut sample): (Vec<_>, _) = (fields.collect(), json!({}));

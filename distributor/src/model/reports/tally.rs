@@ -8,7 +8,6 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use clock::Timestamp;
-use cold::ColdSort;
 use distributor_api::subscription::ReportType;
 use domain::delivery::HistoryEntry;
 use domain::drone::DroneStatus;
@@ -306,7 +305,7 @@ impl<'a> Tally<'a> {
     /// The steps of orders, oldest first.
     pub(crate) fn take_steps(&mut self) -> Steps {
         let mut steps = self.steps.take().unwrap_or_default();
-        steps.events.cold_sort_by_key(|step| step.timestamp);
+        steps.events.sort_by_key(|step| step.timestamp);
         steps
     }
 }
@@ -324,7 +323,7 @@ fn objective(line: Line) -> Objective {
 fn percentiles(minutes: &[f32]) -> Percentiles {
     let mut minutes = minutes.to_vec();
     // Ranks count from the slowest, so a percentile that falls between two samples is the slower one.
-    minutes.cold_sort_by(|a, b| b.total_cmp(a));
+    minutes.sort_by(|a, b| b.total_cmp(a));
     let percentile = |percent: usize| {
         let minutes = percentile::of_sorted(&minutes, 100 - percent)?;
         Some((f64::from(minutes) * 10.0).round() / 10.0)

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use cold::ColdSort;
 use distributor_api::Creator;
 use distributor_api::destination::{ConfigurationChange, Protocol};
 use distributor_api::secret::MASK;
@@ -206,7 +205,7 @@ impl Unmasker {
         // Several URLs may look alike when they are masked, so each stored one is used once, in its own place if possible.
         let mut unused = old_urls.clone();
         for (place, (field, url)) in new.urls.into_iter().enumerate() {
-            unused.cold_sort_by_key(|stored| Some(stored) != old_urls.get(place));
+            unused.sort_by_key(|stored| Some(stored) != old_urls.get(place));
             // Another protocol may show what this one hides.
             if protocol != old_protocol && url.contains(MASK) && !is_unchecked {
                 return Err(Error::invalid(

@@ -5,7 +5,6 @@
 mod read;
 mod write;
 
-use cold::ColdSort;
 use db::{Row, Transaction, params, sql};
 use distributor_api::DistributionId;
 
@@ -58,7 +57,7 @@ fn parse(row: &Row) -> Result<(Series, Entry)> {
 /// Each id once, in order.
 fn distinct<'a>(ids: impl IntoIterator<Item = &'a DistributionId>) -> Vec<&'a str> {
     let mut ids: Vec<_> = ids.into_iter().map(DistributionId::as_str).collect();
-    ids.cold_sort();
+    ids.sort();
     ids.dedup();
     ids
 }

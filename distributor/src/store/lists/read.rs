@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use cold::ColdSort;
 use db::{Transaction, columns, params, sql};
 use distributor_api::DistributionId;
 use distributor_api::distribution::DeliveryStatus;
@@ -133,7 +132,7 @@ impl<'a> View<'a> {
             removed.entry(series).or_default().insert(&entry.id);
         }
         let keep_newest = |found: &mut Vec<Position>| {
-            found.cold_sort_by(|a, b| b.cmp(a));
+            found.sort_by(|a, b| b.cmp(a));
             found.truncate(limit);
         };
         keep_newest(&mut found);
@@ -180,7 +179,7 @@ impl<'a> View<'a> {
         let heads = tx.query_as::<Head>(&query, values)?.into_iter();
         let heads = heads.filter(|head| self.series.contains_key(&head.series));
         let mut heads: Vec<_> = heads.filter_map(|head| Some((head.series, head.newest_at?))).collect();
-        heads.cold_sort_by_key(|(_, newest_at)| Reverse(*newest_at));
+        heads.sort_by_key(|(_, newest_at)| Reverse(*newest_at));
         Ok(heads)
     }
 }

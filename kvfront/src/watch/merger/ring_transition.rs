@@ -11,7 +11,6 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use cold::ColdSort;
 use register::{Ballot, Key};
 
 use super::super::open_key::{OpenKey, Resolution};
@@ -115,7 +114,7 @@ impl Merger {
             Some(transition) => transition.members.contains(&name),
             None => self.ring.node(name).is_some_and(|node| self.ring.nodes[node].is_member),
         };
-        cursors.cold_sort_by_key(|(name, _)| !is_member(*name));
+        cursors.sort_by_key(|(name, _)| !is_member(*name));
         let members = cursors.partition_point(|(name, _)| is_member(*name));
         let (number, cover) = match &self.transition {
             Some(transition) => (transition.number, transition.cover),

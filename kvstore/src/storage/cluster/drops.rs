@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use cold::ColdSort;
 use register::membership::DropRecords;
 use register::{Key, Standing};
 
@@ -47,7 +46,7 @@ impl Writer {
         let mut changes = Vec::new();
         let visited = self.visit(&mut walk, &mut changes);
         let is_end = visited.inspect_err(|error| self.shared.view.check_error(error)).map_err(not_written)?;
-        changes.cold_sort_by_key(|(key, _)| key.clone());
+        changes.sort_by_key(|(key, _)| key.clone());
         walk.dropped += changes.len();
         self.commit_changes(self.node.commit, changes)?;
         if is_end && walk.dropped > 0 {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cold::ColdSort;
 use register::damage::Abstain;
 use register::membership::DropRecords;
 use register::partition::partition_of;
@@ -177,7 +176,7 @@ impl Writer {
             let reason = format!("abstain: the old records of the partition of {key:?} are still being dropped");
             return Err(StoreError::Failed { reason });
         }
-        keys.cold_sort();
+        keys.sort();
         keys.dedup();
         let (mut commit, mut key_changes) = (self.node.commit, Vec::new());
         for key in keys {

@@ -8,7 +8,6 @@ use std::collections::{HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use cold::ColdSort;
 use register::repair::merkle::MerkleTree;
 use register::{Ballot, Key};
 use rusqlite::Connection;
@@ -132,7 +131,7 @@ pub(crate) fn numbered_beside(path: &Path, suffix: &str) -> Result<Vec<(u64, Pat
         let number = name.to_str().and_then(|name| name.strip_prefix(&prefix)?.parse().ok());
         found.extend(number.map(|number| (number, entry.path())));
     }
-    found.cold_sort();
+    found.sort();
     Ok(found)
 }
 

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use cold::ColdSort;
 use domain::energy::{EnergyModel, FULL_PCT};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
@@ -42,7 +41,7 @@ fn percent(city: &ZonesConfig, energy: EnergyModel, samples: &[Point]) -> f64 {
     let is_in_range = |km: f64| km.is_finite() && energy.feasible(FULL_PCT, 2.0 * km);
     let is_reached = |at: Point| {
         let mut chargers: Vec<_> = open.iter().map(|charger| (charger.distance_km(at), *charger)).collect();
-        chargers.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
+        chargers.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut nearest = chargers.into_iter().take(TRIED_MAX);
         nearest.any(|(km, charger)| is_in_range(km) && is_in_range(city.way_km(charger, at)))
     };

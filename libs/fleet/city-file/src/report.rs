@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use cold::ColdSort;
 use domain::geo::Bounds;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
@@ -222,9 +221,8 @@ impl Notes {
     pub(crate) fn into_list(self) -> Vec<Note> {
         let mut notes: Vec<Note> = self.by_kind.into_values().collect();
         let is_escalated = |note: &Note| self.escalated.contains(&note.kind);
-        notes.cold_sort_by_key(|note| {
-            (!note.kind.is_warning(), !is_escalated(note), note.kind == NoteKind::PropertyIgnored)
-        });
+        notes
+            .sort_by_key(|note| (!note.kind.is_warning(), !is_escalated(note), note.kind == NoteKind::PropertyIgnored));
         // Clients mark only the kinds that are always warnings.
         for note in notes.iter_mut().filter(|note| is_escalated(note)) {
             note.message.insert_str(0, WARNING_PREFIX);

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cold::{ColdCollect, ColdSort};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -306,7 +305,7 @@ impl AlertList {
     #[must_use]
     pub fn new<'a>(alerts: impl IntoIterator<Item = &'a Alert>, limit: usize, truncated: bool) -> Self {
         let mut alerts: Vec<&Alert> = alerts.into_iter().collect();
-        alerts.cold_sort_by(|a, b| {
+        alerts.sort_by(|a, b| {
             let newer_first = b.since.unwrap_or(0.0).total_cmp(&a.since.unwrap_or(0.0));
             a.kind.cmp(&b.kind).then(newer_first).then_with(|| a.id.cmp(&b.id))
         });
@@ -314,7 +313,7 @@ impl AlertList {
         let shown = of_kinds.clone().flat_map(|same| same.iter().take(limit));
         Self {
             count: alerts.len(),
-            counts: of_kinds.map(|same| (same[0].kind, same.len())).cold_collect(),
+            counts: of_kinds.map(|same| (same[0].kind, same.len())).collect(),
             items: shown.map(|alert| (*alert).clone()).collect(),
             truncated,
         }

@@ -1,6 +1,5 @@
 //! The tables of a service, as the catalog of its database lists them.
 
-use cold::ColdSort;
 use db::{DbError, Migrations, Transaction};
 use serde::Deserialize;
 
@@ -60,7 +59,7 @@ impl Schema {
         let position = |table: &Table| names.iter().position(|name| name.eq_ignore_ascii_case(&table.name));
         let mut tables = self.catalog(tx)?;
         tables.retain(|table| position(table).is_some());
-        tables.cold_sort_by_key(position);
+        tables.sort_by_key(position);
         Ok(tables)
     }
 

@@ -12,7 +12,6 @@ use std::fs::File;
 use std::path::Path;
 
 use anyhow::Context;
-use cold::ColdSort;
 use dispatch_sim::{Order, Point};
 use domain::drone::DroneType;
 use domain::geo;
@@ -149,7 +148,7 @@ fn shown(value: Option<&Value>) -> String {
 /// Sorts the orders by time and projects their places onto a plane.
 fn flat(mut raw: Vec<Raw>, is_degrees: bool, notes: Notes) -> FileOrders {
     // Stable: orders of the same second stay in the order of the file.
-    raw.cold_sort_by(|a, b| a.sec.total_cmp(&b.sec));
+    raw.sort_by(|a, b| a.sec.total_cmp(&b.sec));
     let first_sec = raw.first().map_or(0.0, |order| order.sec);
     let lats = || raw.iter().flat_map(|order| [order.ends.origin.y, order.ends.destination.y]);
     let middle = f64::midpoint(lats().fold(f64::INFINITY, f64::min), lats().fold(f64::NEG_INFINITY, f64::max));

@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use cold::ColdSort;
-
 use crate::report::Summary;
 
 /// Size of the picture, and of the margins around the curves.
@@ -127,7 +125,7 @@ fn step_min(end: f64) -> f64 {
 #[expect(clippy::cast_precision_loss, reason = "some thousand points")]
 fn curve(summary: &Summary) -> Vec<(f64, f64)> {
     let mut minutes: Vec<f64> = summary.runs.iter().flat_map(|run| run.quantiles_min.iter().copied()).collect();
-    minutes.cold_sort_by(f64::total_cmp);
+    minutes.sort_by(f64::total_cmp);
     let all = minutes.len().max(1) as f64;
     // Some hundred points are smooth enough.
     let step = minutes.len().div_ceil(400).max(1);

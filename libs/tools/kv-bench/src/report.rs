@@ -10,7 +10,6 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use cold::ColdSort;
 use serde::Serialize;
 
 use crate::work::{Access, Work};
@@ -184,7 +183,7 @@ impl Spread {
     #[must_use]
     pub fn of(figures: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut sorted: Vec<_> = figures.into_iter().filter(|figure| figure.is_finite()).collect();
-        sorted.cold_sort_by(f64::total_cmp);
+        sorted.sort_by(f64::total_cmp);
         let (first, last) = (*sorted.first()?, *sorted.last()?);
         let (low, high) = (sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2]);
         Some(Self { median: f64::midpoint(low, high), min: first, max: last })

@@ -16,7 +16,6 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use cold::ColdCollect;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams,
@@ -189,7 +188,7 @@ impl Service {
             // In compose.yml, the second kvfront and the second lb share the certificate of the first.
             .chain(["kvfront_2", "lb_2"].into_iter().filter(|second| second.strip_suffix("_2") == Some(name)))
             .chain(LOCAL_HOSTS)
-            .cold_collect();
+            .collect();
         let mut request = request(name, hosts.into_iter().map(str::to_owned).collect(), days)?;
         request.serial_number = self.serials.last().map(|serial| (*serial).into());
         request.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -1,6 +1,5 @@
 //! Prints responses. Services and users wrote much of the text, so every value is escaped and stays in its line, also in a pipe.
 
-use cold::ColdSort;
 use expr::Json;
 use serde_json::Value;
 use service::visible::visible_in_line;
@@ -88,7 +87,7 @@ pub(crate) fn details(object: &Json, first: &[&str], omitted: &[&str]) -> String
     }
     let fields = object.as_object().into_iter().flatten();
     let mut fields: Vec<_> = fields.filter(|(name, _)| !omitted.contains(&name.as_str())).collect();
-    fields.cold_sort_by_key(|(name, _)| first.iter().position(|it| it == name).unwrap_or(first.len()));
+    fields.sort_by_key(|(name, _)| first.iter().position(|it| it == name).unwrap_or(first.len()));
     let mut lines = Vec::new();
     for (name, field) in fields {
         collect(name, field, &mut lines);

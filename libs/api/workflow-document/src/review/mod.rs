@@ -4,7 +4,6 @@
 mod tests;
 
 use api_common::Finding;
-use cold::ColdSort;
 use error::Result;
 use expr::Json;
 use workflow_api::checks::Report;
@@ -163,7 +162,7 @@ fn place(finding: &Finding) -> (u32, u32) {
 }
 
 fn sorted(mut findings: Vec<Finding>, last: Option<Finding>) -> Vec<Finding> {
-    findings.cold_sort_by_key(place);
+    findings.sort_by_key(place);
     findings.dedup();
     findings.extend(last);
     findings

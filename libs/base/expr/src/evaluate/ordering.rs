@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ptr;
 
-use cold::ColdSort;
 use minijinja::Value;
 
 use super::budget::{CALL, SLOT};
@@ -88,7 +87,7 @@ fn by_time(name: &str, items: &[Value], keys: &[Value], is_reversed: bool) -> Op
     let timed = keys.iter().zip(items).map(|(key, item)| Some((parse_time(key)?, item)));
     let mut timed = timed.collect::<Option<Vec<_>>>()?;
     let is_descending = name == "max" || (name == "sort" && is_reversed);
-    timed.cold_sort_by(|(a, _), (b, _)| if is_descending { b.cmp(a) } else { a.cmp(b) });
+    timed.sort_by(|(a, _), (b, _)| if is_descending { b.cmp(a) } else { a.cmp(b) });
     let mut sorted = timed.into_iter().map(|(_, item)| item.clone());
     if name == "sort" { Some(sorted.collect()) } else { sorted.next() }
 }

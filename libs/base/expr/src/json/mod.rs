@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
 
-use cold::ColdCollect;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 pub use self::number::Number;
@@ -51,7 +50,7 @@ pub enum Json {
 impl Json {
     /// Builds an object.
     pub fn object<T: Into<String>>(fields: impl IntoIterator<Item = (T, Self)>) -> Self {
-        Self::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).cold_collect())
+        Self::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
     }
 
     /// The field `name`, if this is an object that has it.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use domain::city::{CHARGERS_MAX, Charger};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
@@ -137,10 +136,8 @@ pub(super) fn note_closed(city: &ZonesConfig, places: &[Place], notes: &mut Note
         }
     }
     if closed == city.charge_points().len() {
-        let zones: BTreeSet<usize> =
-            city.charge_points().filter_map(|at| city.no_fly.zone_near_charge(at)).cold_collect();
-        let names: BTreeSet<_> =
-            zones.iter().filter_map(|zone| city.no_fly.zones()[*zone].name.as_deref()).cold_collect();
+        let zones: BTreeSet<usize> = city.charge_points().filter_map(|at| city.no_fly.zone_near_charge(at)).collect();
+        let names: BTreeSet<_> = zones.iter().filter_map(|zone| city.no_fly.zones()[*zone].name.as_deref()).collect();
         let mut advise = |advice: &str| notes.add(NoteKind::AllChargersClosed, advice);
         advise(if city.ceiling_m().is_some() {
             "move a charger, or leave out with --except the zones that you may fly in or below"

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cold::{ColdCollect, ColdSort};
 use domain::geo::Point;
 use domain::zones::ZonesConfig;
 
@@ -50,7 +49,7 @@ fn mark_districts(parsed: &mut Parsed, current: &ZonesConfig) -> Result<(), Erro
     let is_named = files.keys().any(|document| parsed.documents[*document].is_area);
     files.retain(|document, _| parsed.documents[*document].is_area == is_named);
     let lone: BTreeSet<usize> =
-        files.iter().filter(|(_, indices)| indices.len() == 1).map(|(document, _)| *document).cold_collect();
+        files.iter().filter(|(_, indices)| indices.len() == 1).map(|(document, _)| *document).collect();
     let mut is_chosen = false;
     for (document, indices) in files.into_iter().filter(|(_, indices)| indices.len() > 1) {
         let members = districts::among(&parsed.surfaces, &indices, is_named);
@@ -139,9 +138,9 @@ impl<'a> AreaSearch<'a> {
         }
         // A polygon that is alone in its file is tried even if a file of zones has many larger ones.
         let is_alone = |index: usize| counts[&parsed.surfaces[index].document] == 1;
-        sizes.cold_sort_by(|a, b| is_alone(b.0).cmp(&is_alone(a.0)).then(b.1.total_cmp(&a.1)));
+        sizes.sort_by(|a, b| is_alone(b.0).cmp(&is_alone(a.0)).then(b.1.total_cmp(&a.1)));
         sizes.truncate(CANDIDATES_MAX);
-        sizes.cold_sort_by(|a, b| b.1.total_cmp(&a.1));
+        sizes.sort_by(|a, b| b.1.total_cmp(&a.1));
         let shape = |(index, _): (usize, f64)| (index, Shape::new(&parsed.surfaces[index].outlines));
         Self {
             parsed,

@@ -1,6 +1,5 @@
 //! Recognises a file of districts: polygons that lie side by side, where zones would lie apart or overlap.
 
-use cold::ColdSort;
 use domain::geo::{Point, lon_near};
 use geo::Intersects as _;
 
@@ -28,7 +27,7 @@ struct Candidate {
 /// Those of `indices`, the polygons of one file, that together form an area; none if they do not. `is_named` if the file's name says so.
 pub(super) fn among(surfaces: &[Surface], indices: &[usize], is_named: bool) -> Vec<usize> {
     let mut all: Vec<_> = indices.iter().map(|index| Candidate::new(*index, &surfaces[*index])).collect();
-    all.cold_sort_by(|a, b| b.km2.total_cmp(&a.km2));
+    all.sort_by(|a, b| b.km2.total_cmp(&a.km2));
     let is_nested = |part: &Candidate| all.iter().take(SEARCHED_MAX).any(|host| part.lies_in(host));
     let is_zone = |part: &Candidate| surfaces[part.index].role == Some(Role::Zone);
     let searched = all.iter().step_by(all.len().div_ceil(SEARCHED_MAX));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use domain::geo::Point;
 use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
@@ -101,7 +100,7 @@ fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
         return name;
     };
     let there = present.iter().filter(|zone| contains(zone, at));
-    let there: BTreeSet<_> = there.map(|zone| label(zone.name.as_deref())).take(SUGGESTED_MAX).cold_collect();
+    let there: BTreeSet<_> = there.map(|zone| label(zone.name.as_deref())).take(SUGGESTED_MAX).collect();
     let there = there.into_iter().reduce(|all, next| format!("{all}, {next}"));
     format!("{name} at lat {}, lon {} (zones there: {})", at.lat, at.lon, there.as_deref().unwrap_or("none"))
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use domain::geo::Point;
 use domain::no_fly::{self, NO_FLY_MAX, NoFlyZone};
 use domain::zones::ZonesConfig;
@@ -127,7 +126,7 @@ fn keeps_current(
         return false;
     }
     let is_elsewhere = !has_any_in(horizon);
-    let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).cold_collect();
+    let files: BTreeSet<&str> = given.iter().map(|zone| &*zone.place.file).collect();
     for file in files {
         parsed.notes.add(NoteKind::NoZoneNear, file);
     }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use city_file::{Role, Source};
-use cold::ColdCollect;
 use serde_json::{Map, Value};
 
 use super::files;
@@ -52,8 +51,7 @@ impl Layers {
         }
         let rules =
             [("ceiling_m", self.ceiling_m.map(Ceiling::to_json)), ("stay_in_area", self.stay_in_area.map(Value::from))];
-        let rules: Map<_, _> =
-            rules.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).cold_collect();
+        let rules: Map<_, _> = rules.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
         if !rules.is_empty() {
             sources.push(files::of_flags(&rules.into()));
         }

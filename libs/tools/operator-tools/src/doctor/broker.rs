@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::process::Command;
 
-use cold::ColdCollect;
 use futures_util::future::join_all;
 use http_client::Credentials;
 use serde::Deserialize;
@@ -73,7 +72,7 @@ async fn gateway_urls(location: Location<'_>, first: String, credentials: &Crede
         Location::Host(_) => location.url("gateway", address.port()),
         Location::Compose => format!("http://{address}"),
     };
-    addresses.map(url).chain([first]).cold_collect()
+    addresses.map(url).chain([first]).collect()
 }
 
 /// A gateway that does not respond says nothing about the broker.

@@ -3,8 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use cold::ColdSort;
-
 use super::finding::Finding;
 use super::machine::{Container, volumes};
 
@@ -45,7 +43,7 @@ impl Project {
             .filter(|container| container.project == *name)
             .map(|container| container.folder.as_str())
             .collect();
-        folders.cold_sort();
+        folders.sort();
         folders.dedup();
         if folders.is_empty() {
             // A volume does not record which folder it was created from.

@@ -5,7 +5,6 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cold::ColdSort;
 use http_client::Credentials;
 
 use super::finding::Finding;
@@ -62,7 +61,7 @@ fn median_sync(folder: &Path) -> io::Result<Duration> {
         file.sync_data()?;
         *time = started.elapsed();
     }
-    times.cold_sort();
+    times.sort();
     Ok(times[SAMPLES / 2])
 }
 

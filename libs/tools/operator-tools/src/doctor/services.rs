@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cold::ColdCollect;
 use http_client::{Credentials, Error};
 use kv_api::check_codes::{CLOCK_AHEAD, DISK_HANGING};
 use serde::Deserialize;
@@ -359,8 +358,7 @@ impl Probes {
     /// Whether the nodes are spread over machines. Each machine then runs only some of the services.
     fn has_other_machines(&self) -> bool {
         let nodes = self.cluster.iter().filter_map(|cluster| cluster["nodes"].as_array()).flatten();
-        let hosts: BTreeSet<_> =
-            nodes.filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0)).cold_collect();
+        let hosts: BTreeSet<_> = nodes.filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0)).collect();
         !self.is_in_compose && self.containers.is_empty() && hosts.len() > 1
     }
 

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use cold::ColdSort;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use http_client::{Client, Credentials, Options};
@@ -51,7 +50,7 @@ pub(super) async fn survey(urls: &str, credentials: &Credentials) -> Result<Surv
         }
     }
     drop(checks);
-    urls.cold_sort_by_key(|url| !serving.contains(url));
+    urls.sort_by_key(|url| !serving.contains(url));
     let detail = silent.join("; ");
     Ok(Survey {
         urls: urls.join(","),

@@ -16,7 +16,6 @@ use std::io::{self, BufRead, Read, Seek as _, SeekFrom};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
-use cold::ColdSort;
 use slo::line::{Line, Request};
 use slo::log::Log;
 
@@ -239,7 +238,7 @@ fn rest_in_a_copy(path: &Path, log: &File, at: u64, last: &[u8]) -> Option<Box<d
         .filter_map(|entry| Some((entry.metadata().ok()?, entry.path())))
         .filter(|(file, _)| file.is_file() && file.ino() != ino)
         .collect();
-    copies.cold_sort_by_key(|(file, _)| Reverse((file.mtime(), file.mtime_nsec())));
+    copies.sort_by_key(|(file, _)| Reverse((file.mtime(), file.mtime_nsec())));
     copies.into_iter().take(COPIES_MAX).find_map(|(_, path)| {
         let mut copy = text::reader(File::open(path).ok()?).ok()?;
         let before = at - last.len() as u64;

@@ -1,6 +1,5 @@
 //! What the command prints at its end: the ring, and what to do next.
 
-use cold::ColdSort;
 use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingPreview, RingStatus, zone_in};
 use serde::Serialize;
 use serde_json::json;
@@ -113,7 +112,7 @@ impl Report {
             &mut self.switch_off
         };
         names.extend(gone.map(|node| node.name.clone()));
-        names.cold_sort();
+        names.sort();
         names.dedup();
         self
     }

@@ -2,8 +2,6 @@
 
 use std::collections::HashSet;
 
-use cold::ColdSort as _;
-
 use crate::screen;
 
 /// All named files, each once, the most recently changed last. A pipe counts as the newest.
@@ -18,7 +16,7 @@ pub(super) fn oldest_first(mut names: Vec<String>) -> Vec<String> {
     });
     // Copies may all have the same time. A shell then lists the current log first.
     names.reverse();
-    names.cold_sort_by_key(|name| {
+    names.sort_by_key(|name| {
         let file = std::fs::metadata(name).ok().filter(std::fs::Metadata::is_file);
         let changed = file.and_then(|file| file.modified().ok());
         (changed.is_none(), changed)

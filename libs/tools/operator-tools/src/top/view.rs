@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 
-use cold::ColdSort;
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::collect::Snapshot;
@@ -61,12 +60,12 @@ impl View {
         }
         let search = self.search.to_lowercase();
         self.rows.retain(|row| row.contains(&search));
-        self.rows.cold_sort_by(|a, b| a.compare(b, self.sort_column));
+        self.rows.sort_by(|a, b| a.compare(b, self.sort_column));
         if self.is_reversed {
             self.rows.reverse();
         } else if self.sort_column == self.table.usual_order() {
             // Trouble comes first, unless the user has chosen an order.
-            self.rows.cold_sort_by_key(|row| (row.severity.is_none(), row.severity));
+            self.rows.sort_by_key(|row| (row.severity.is_none(), row.severity));
         }
     }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use cold::ColdSort;
 use expr::Json;
 use workflow_api::checks::Report;
 
@@ -58,7 +57,7 @@ fn describe(source: &Source, input: Option<&Input>, report: &Report) -> String {
     });
     let warnings = report.warnings.iter().map(|warning| (warning, source.show("warning", warning)));
     let mut findings: Vec<_> = errors.chain(warnings).collect();
-    findings.cold_sort_by_key(|(finding, _)| (finding.line.is_none(), finding.line, finding.column));
+    findings.sort_by_key(|(finding, _)| (finding.line.is_none(), finding.line, finding.column));
     let count = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     let sum = match (report.errors.len(), report.warnings.len()) {
         (0, 0) => "ok".to_owned(),

@@ -3,7 +3,6 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use cold::ColdSort;
 use expr::Json;
 use service::visible::visible_in_line;
 use workflow_api::WorkflowStatus;
@@ -79,7 +78,7 @@ pub(super) async fn watch(api: &Gateway, output: Output, id: &str) -> anyhow::Re
 /// The steps in the order in which they started. Those that have not started come last.
 fn steps(run: &StatusResponse) -> impl Iterator<Item = (&str, &StepProgress)> {
     let mut steps: Vec<_> = run.steps.iter().map(|(id, step)| (id.as_str(), step)).collect();
-    steps.cold_sort_by_key(|(_, step)| (step.started_at.is_none(), step.started_at));
+    steps.sort_by_key(|(_, step)| (step.started_at.is_none(), step.started_at));
     steps.into_iter()
 }
 

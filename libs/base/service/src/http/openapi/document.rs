@@ -1,6 +1,5 @@
 //! A document, and the parts that all servers share.
 
-use cold::ColdSort;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
@@ -53,7 +52,7 @@ impl Document {
         schemas.response(SchemaGenerator::subschema_for::<E>);
         let (mut paths, schemas) = describe(&Table(tables.flat_map(|table| table.0).collect()), schemas);
         let mut common_errors = [&ERRORS, about.errors].concat();
-        common_errors.cold_sort();
+        common_errors.sort();
         let mut responses = Map::new();
         for operation in values_mut(&mut paths).flat_map(values_mut) {
             for &status in &common_errors {

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use cold::ColdCollect;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{Schema, SchemaGenerator};
@@ -106,7 +105,7 @@ pub(super) fn inlined(schema: SchemaFn) -> Value {
 
 fn definitions(generator: &mut SchemaGenerator, steps: &[fn(&mut Schema)]) -> Map<String, Value> {
     let all = generator.take_definitions(false).into_iter();
-    all.map(|(name, schema)| (name, transformed(schema, steps))).cold_collect()
+    all.map(|(name, schema)| (name, transformed(schema, steps))).collect()
 }
 
 fn transformed(schema: Value, steps: &[fn(&mut Schema)]) -> Value {

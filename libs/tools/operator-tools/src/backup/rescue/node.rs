@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use anyhow::{Context as _, ensure};
-use cold::ColdSort;
 use http_client::{Client, Response, StatusCode};
 use kv_api::NodeReport;
 use register::damage::{DamageReply, DamageRequest, DamageStatus, LIST_DAMAGED};
@@ -211,7 +210,7 @@ impl<'a> Records<'a> {
         let readable = reply.records.into_iter().map(|record| (record.key, Some(record.held)));
         let entries = readable.chain(damaged.into_iter().map(|key| (key, None)));
         let mut page: Vec<_> = entries.map(|(key, held)| Entry { key, held }).collect();
-        page.cold_sort_by(|one, other| one.key.cmp(&other.key));
+        page.sort_by(|one, other| one.key.cmp(&other.key));
         let last = page.last().map(|entry| entry.key.clone());
         ensure!(reply.end || last > self.after, "the node returned a page that does not advance past the previous one");
         (self.after, self.has_ended, self.page) = (last, reply.end, page.into());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{bail, ensure};
-use cold::ColdCollect;
 use register::damage::DamageStatus;
 use register::identity::Identity;
 use register::membership::NodeStatus;
@@ -83,7 +82,7 @@ impl Survivor {
     fn incarnations(&self) -> BTreeSet<u64> {
         let listed = self.document.iter().flat_map(|document| &document.peers);
         let peers = self.status.peers.iter().chain(listed);
-        peers.map(|peer| peer.incarnation).chain([self.status.incarnation]).cold_collect()
+        peers.map(|peer| peer.incarnation).chain([self.status.incarnation]).collect()
     }
 
     /// A filling node is blank after a restart.
@@ -169,7 +168,7 @@ pub(super) fn coverage(nodes: &[Survivor]) -> (usize, usize) {
         return (members.count(), newest.members().len());
     }
     let peers = nodes.iter().map(|node| &node.status.peers).filter(|peers| !peers.is_empty());
-    let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).cold_collect();
+    let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).collect();
     // A node is remembered only by the others.
     let (read, size) = (distinct.count(), names.len() + usize::from(peers.count() == 1));
     (read, size.max(read))
