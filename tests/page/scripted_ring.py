@@ -95,6 +95,7 @@ class Ring:
             "ring": {"partitions": PARTITIONS, "list": self.list_len},
             "rf": self.rf,
             "quorum_share": self.quorum_share,
+            "engine": "kvstore",
             "nodes": nodes,
             "change": self.status(),
         }
