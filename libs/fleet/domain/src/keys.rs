@@ -27,6 +27,9 @@ pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 /// Key that exists while the whole fleet is out of service ([`crate::control::OutOfService`]).
 pub const FLEET_OUT_OF_SERVICE: &str = "fleet_out_of_service";
 
+/// Key of whether the data belong to a real fleet ([`crate::fleet_kind`]): `"real"` or `"demo"`.
+pub const FLEET_KIND: &str = "fleet_kind";
+
 /// Prefix of the stops of single drones. It is outside [`DRONE_PREFIX`], so no drone may write there.
 pub const STOP_PREFIX: &str = "out_of_service:";
 

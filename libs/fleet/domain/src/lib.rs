@@ -19,6 +19,7 @@ pub mod drone;
 pub mod energy;
 pub mod events;
 pub mod faults;
+pub mod fleet_kind;
 pub mod geo;
 pub mod jump;
 pub mod keys;
