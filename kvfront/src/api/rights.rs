@@ -133,10 +133,11 @@ fn field(record: &str, name: &str) -> Option<Value> {
     Some(serde_json::from_str::<Value>(record).ok()?[name].clone())
 }
 
-/// How many `operations` a request counts as. Our services' requests for API keys count as none, so that a key which overloads the KV can
-/// still be revoked.
+/// How many `operations` a request counts as. Our services' requests for API keys and stops count as none, so that a key which overloads the
+/// KV can still be revoked, and a fleet that overloads it can be stopped.
 pub(super) fn cost(principal: &Principal, key: &str, operations: usize) -> usize {
-    if key.starts_with(AUTH_PREFIX) && principal.roles == [Role::Service] { 0 } else { operations }
+    let is_urgent = key.starts_with(AUTH_PREFIX) || kv_api::reserved::is_stop_key(key);
+    if is_urgent && principal.roles == [Role::Service] { 0 } else { operations }
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ impl Sizes {
 
     #[expect(clippy::cast_possible_truncation, reason = "parts of a hash")]
     pub(super) fn estimate(&self, KeyCommand { key, command, .. }: &KeyCommand) -> Estimate {
-        if !key.is_data() || key.name().starts_with(AUTH_PREFIX) {
+        if !key.is_data() || key.name().starts_with(AUTH_PREFIX) || kv_api::reserved::is_stop_key(key.name()) {
             return Estimate::default();
         }
         let hash = stable_hash(key.as_text().as_bytes());

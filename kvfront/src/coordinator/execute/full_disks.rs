@@ -3,7 +3,7 @@
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.
 
-use kv_api::consul;
+use kv_api::{consul, reserved};
 use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};
@@ -16,13 +16,15 @@ impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
         let is_full = |node| self.transport.view(node).is_full();
-        let is_exempt = |bytes| kv_api::is_access_record(key.name(), bytes);
+        let is_exempt = |bytes| reserved::is_reserved_record(key.name(), bytes);
         let is_lock =
             matches!(command, Command::WriteIf { new: Some(json), .. } if consul::is_lock_record(key.name(), json));
+        let is_stopped_drone = |json| reserved::is_stopped_drone(key.name(), json);
         key.is_data()
             && !is_lock
             && !value_bytes(command).is_none_or(is_exempt)
             && (0..self.transport.len()).any(is_full)
+            && !value(command).is_some_and(is_stopped_drone)
             && self.needs_one_of(key, is_full)
     }
 
@@ -55,10 +57,18 @@ impl Coordinator {
 /// The length of the value that a command writes to a data key.
 pub(super) fn value_bytes(command: &Command) -> Option<usize> {
     match command {
-        Command::Put { value, .. } | Command::Cas { new: value, .. } => Some(value.len()),
-        Command::WriteIf { new, .. } => new.as_deref().map(str::len),
         Command::Increment { .. } => Some(kv_api::MAX_COUNTER_BYTES),
-        Command::Get
+        _ => value(command).map(str::len),
+    }
+}
+
+/// The JSON that a command writes to a data key, if it is known in advance.
+fn value(command: &Command) -> Option<&str> {
+    match command {
+        Command::Put { value, .. } | Command::Cas { new: value, .. } => Some(value),
+        Command::WriteIf { new, .. } => new.as_deref(),
+        Command::Increment { .. }
+        | Command::Get
         | Command::Inspect
         | Command::Delete { .. }
         | Command::Acquire { .. }

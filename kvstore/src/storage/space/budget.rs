@@ -2,7 +2,7 @@
 //!
 //! Rejecting is always safe, because the protocol allows any node to fail any request.
 
-use kv_api::consul;
+use kv_api::{consul, reserved};
 use register::{Key, Record, Request, Standing};
 
 use super::usage::Usage;
@@ -19,12 +19,12 @@ pub(super) enum Priority {
     Growth,
     /// Growth that a read needs. While another node is down this growth is unbounded, so it must leave space for the rest.
     WriteBack,
-    /// An overwrite, a new lock (also a Consul session or a key that it holds), or a tombstone for an absent key.
+    /// An overwrite, a new lock (also a Consul session or a key that it holds), a stopped drone's record, or a tombstone for an absent key.
     Routine,
     /// A promise for an absent key. It is all that a refill needs from a spare.
     Promise,
-    /// An [API key](kv_api::is_access_record).
-    Access,
+    /// An [API key or a stop](reserved::is_reserved_record).
+    Reserved,
     /// A new ballot for a stored record, as before a conditional delete. It leaves as much garbage as it writes.
     Rewrite,
     /// A tombstone for a stored record, a lock renewal, or one of the few keys that a ring change needs.
@@ -40,12 +40,12 @@ impl Priority {
         if key.is_ring() {
             return Self::Essential;
         }
-        let is_access = |bytes| key.is_data() && kv_api::is_access_record(key.name(), bytes);
+        let is_reserved = |bytes| key.is_data() && reserved::is_reserved_record(key.name(), bytes);
         let Some(new_bytes) = new_bytes else {
             return match old_bytes {
                 Some(LARGE_VALUE_BYTES..) => Self::LargeDelete,
                 _ if old.is_some() => Self::Essential,
-                _ if is_access(0) => Self::Access,
+                _ if is_reserved(0) => Self::Reserved,
                 _ if new.state.is_none() => Self::Promise,
                 _ => Self::Routine,
             };
@@ -57,9 +57,10 @@ impl Priority {
         let is_write_back = matches!(request, Request::Accept { ballot, state, .. } if state.version < *ballot);
         let value = new.state.as_ref().and_then(|state| state.value.as_deref());
         let is_lock = !key.is_data() || value.is_some_and(|json| consul::is_lock_record(key.name(), json));
-        if is_access(new_bytes) {
-            Self::Access
-        } else if is_lock || !kv_api::is_growth(old_bytes, new_bytes) {
+        let is_stopped_drone = value.is_some_and(|json| reserved::is_stopped_drone(key.name(), json));
+        if is_reserved(new_bytes) {
+            Self::Reserved
+        } else if is_lock || is_stopped_drone || !kv_api::is_growth(old_bytes, new_bytes) {
             Self::Routine
         } else if is_write_back {
             Self::WriteBack
@@ -125,7 +126,7 @@ impl Budget {
             Priority::Growth | Priority::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
             Priority::Routine => after > reserve / 2,
             Priority::Promise => after > reserve / 8 * 3,
-            Priority::Access => after > reserve / 4,
+            Priority::Reserved => after > reserve / 4,
             // The other half is for reclaiming the garbage of this batch.
             Priority::Rewrite => after > self.usage.min_room() && self.left > self.usage.room() / 2,
             Priority::Essential => after > self.usage.min_room(),
@@ -184,6 +185,8 @@ mod tests {
     fn the_less_a_change_helps_the_more_room_it_needs() {
         let (data, lock, api_key) = (Key::data("a"), Key::lock("a"), Key::data("auth:key:1"));
         let write = |bytes| accept(3, state(3, bytes));
+        let drone = Key::data("drone:a");
+        let stopped = accept(3, State { value: Some(r#"{"out_of_service":{"since":1}}"#.into()), ..state(3, None) });
         let prepare = || Request::Prepare { ballot: ballot(3) };
         let install = Request::Install { ballot: ballot(3), state: state(2, Some(1)) };
         for (what, key, old_bytes, request, needed_mib) in [
@@ -197,6 +200,10 @@ mod tests {
             ("promise, absent", &data, None, prepare(), 13),
             ("API key", &api_key, None, write(Some(400)), 9),
             ("too long for an API key", &api_key, None, write(Some(5_000)), 49),
+            ("the fleet's stop", &Key::data("fleet_out_of_service"), None, write(Some(100)), 9),
+            ("a drone's stop, longer", &Key::data("out_of_service:a"), Some(50), write(Some(100)), 9),
+            ("a stop in a record", &drone, Some(21), stopped, 17),
+            ("a longer record", &drone, Some(21), write(Some(100)), 49),
             ("session", &Key::data("auth:session:1"), None, write(Some(400)), 49),
             ("ring document", &Key::ring("2"), None, write(Some(400)), 5),
             ("delete, absent", &data, None, write(None), 17),

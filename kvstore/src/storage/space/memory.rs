@@ -3,7 +3,7 @@
 //! The index is made of hash tables that all double at about the same number of records. The budget ends before the doubling that would
 //! not fit. New keys stop first, which leaves room for the records that deletes, locks and reads need. Opening the files has no budget.
 
-use kv_api::{MemoryStatus, consul};
+use kv_api::{MemoryStatus, consul, reserved};
 use register::repair::refill::room::claims_room;
 use register::{Key, Record, Request, Standing};
 use service::memory::{hard_limit_bytes, scaled_to};
@@ -20,6 +20,8 @@ const MIN_OTHER_BYTES: usize = 24 << 20;
 /// The shares of the index's capacity at which new keys stop, and all new records. Its tables do not fill exactly alike.
 const NEW_KEYS_PERCENT: u64 = 88;
 const ALL_RECORDS_PERCENT: u64 = 94;
+/// The records beyond that share for the stops and recalls of single drones: two for each drone of the largest fleet.
+const DRONE_STOPS_MAX: u64 = 10_000;
 
 /// The numbers of records at which a node rejects more.
 #[derive(Debug, Clone, Copy)]
@@ -114,7 +116,7 @@ impl Memory {
         let replaces_record = old.is_some_and(|old| old.state.is_some() || new.state.is_none());
         match Priority::of(key, request, old, new) {
             _ if key.is_ring()
-                || key.is_data() && kv_api::is_access_record(key.name(), value_bytes(new).unwrap_or(0)) =>
+                || key.is_data() && reserved::is_reserved_record(key.name(), value_bytes(new).unwrap_or(0)) =>
             {
                 None
             }
@@ -136,7 +138,7 @@ impl Memory {
 pub(crate) struct RecordBudget {
     limits: Memory,
     records: u64,
-    /// The records beyond `for_all` that no limit applies to: the ring's own, and API keys.
+    /// The records beyond `for_all` that no limit applies to: the ring's own, API keys and stops.
     overdraft: u64,
 }
 
@@ -166,8 +168,10 @@ impl RecordBudget {
             || match limits.limit(key, request, old, new) {
                 Some(limit) => other_records < limit,
                 None => {
-                    self.overdraft += u64::from(old.is_none() && self.records >= limits.for_all);
-                    true
+                    let overdraws = old.is_none() && self.records >= limits.for_all;
+                    let is_spent = self.overdraft >= DRONE_STOPS_MAX && reserved::is_drone_stop_key(key.name());
+                    self.overdraft += u64::from(overdraws && !is_spent);
+                    !(overdraws && is_spent)
                 }
             };
         self.records += u64::from(fits && old.is_none());
@@ -232,6 +236,8 @@ mod tests {
             (&data, &[claim, write_back], 91),
             (&data, &[claim, delete], 94),
             (&Key::data("auth:key:1"), &[prepare, put], 99),
+            (&Key::data("fleet_out_of_service"), &[prepare, put], 99),
+            (&Key::data("out_of_service:a"), &[prepare, put], 99),
             (&Key::ring("2"), &[prepare, put], 99),
         ] {
             assert_eq!(most_records(MEMORY, key, requests), most, "{key:?}: {requests:?}");
@@ -257,6 +263,15 @@ mod tests {
             assert!(!fits(&mut next, Key::data("a"), &accept(100, None)));
             assert!(fits(&mut next, Key::data("a"), &claim) && !fits(&mut next, Key::data("b"), &claim));
         }
+    }
+
+    #[test]
+    fn the_stops_of_drones_are_bounded_and_leave_room_for_that_of_the_fleet() {
+        let (put, mut budget) = (accept(100, Some("1")), MEMORY.budget(94));
+        let Change::Put(new) = decide(None, Ballot::ZERO, &put).change else { panic!("{put:?}") };
+        let mut fits = |name: &str| budget.spend(&Key::data(name), &put, None, &new).is_ok();
+        assert_eq!((0..20_000).filter(|number| fits(&format!("out_of_service:{number}"))).count(), 10_000);
+        assert!(fits("fleet_out_of_service"));
     }
 
     #[test]

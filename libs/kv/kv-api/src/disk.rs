@@ -5,8 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// The length of the longest counter, `i64::MIN`.
 pub const MAX_COUNTER_BYTES: usize = 20;
-/// The longest value that counts as an [access record](is_access_record). An API key has a few hundred bytes.
-const MAX_ACCESS_RECORD_BYTES: usize = 4_096;
 
 /// The space on a node's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,13 +38,6 @@ impl DiskStatus {
     pub const fn free_mib(&self) -> u64 {
         self.free_bytes >> 20
     }
-}
-
-/// Whether this value is an API key, or the revision that announces one. A full node takes these from its reserve, because with `SECURE=1`
-/// nobody can free space without a key. Sessions do not count: any user could spend the reserve on them.
-#[must_use]
-pub fn is_access_record(key: &str, value_bytes: usize) -> bool {
-    (key.starts_with("auth:key:") || key == "auth:revision") && value_bytes <= MAX_ACCESS_RECORD_BYTES
 }
 
 /// Whether a value of `new_bytes` is growth, in place of one of `old_bytes` or of none. A counter that gains a digit is not.

@@ -19,6 +19,7 @@ mod node_report;
 mod prefix;
 mod received;
 mod request;
+pub mod reserved;
 mod ring;
 mod rules;
 pub mod schema;
@@ -34,7 +35,7 @@ pub use bodies::*;
 pub use capacity::{Capacity, MemoryStatus};
 pub use counter::{DEFAULT_INCREMENT, IncrAnswer, IncrRequest};
 pub use damage::{DamageReport, DamagedKey, KeyKind, MAX_DAMAGE_REPORT_KEYS, NodeDamage, RescueAnswer, RescueBody};
-pub use disk::{DiskState, DiskStatus, MAX_COUNTER_BYTES, is_access_record, is_growth};
+pub use disk::{DiskState, DiskStatus, MAX_COUNTER_BYTES, is_growth};
 pub use export::{ExportItem, ExportPage, ExportQuery};
 pub use feed_run::FeedRun;
 pub use lock::{

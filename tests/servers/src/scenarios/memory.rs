@@ -36,6 +36,9 @@ fn a_node_warns_and_then_rejects_only_new_keys() {
                 assert!(response.to_string().contains("memory is full") && !response.is_unknown(), "{response}");
             }
             front.put(&key(round), "longer".repeat(99)).await.ok().unwrap();
+            for stop in ["fleet_out_of_service".to_owned(), format!("out_of_service:{round}")] {
+                front.put(&stop, 1).await.ok().unwrap();
+            }
             let lock = front.request(&format!("POST /lock/acquire/{round}?ttl_sec=5"), json!(null)).await;
             assert_eq!(lock.body["ok"], true, "{lock}");
         }

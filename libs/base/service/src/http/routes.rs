@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use http::StatusCode;
 use tokio::runtime::Handle;
 
-use super::admission::{Admission, current_ticket, is_exempt};
+use super::admission::{Admission, current_ticket, is_exempt, is_urgent};
 use super::error::ApiError;
 use super::fast_path::{FastPath, FastPaths};
 use super::measured::{RequestMetrics, Route, died, label_of};
@@ -127,6 +127,10 @@ impl Checks {
         let answering = self.requests.begin(method, &route, request.headers());
         let path = matched.as_ref().map(MatchedPath::as_str);
         let right = path.map_or(Right::AnyKey, |path| self.table.right_of(request.method(), path));
+        // Only a put can be a stop, which saves all other requests the search.
+        let put = path.filter(|_| request.method() == http::Method::PUT);
+        let entry = put.and_then(|path| self.table.entry(request.method(), path));
+        let is_urgent = entry.is_some_and(|entry| is_urgent(entry.spec.effect, &request));
         let checks = Arc::clone(&self);
         let handle = |request: Request| -> Answer {
             if request.method().is_safe() {
@@ -141,7 +145,7 @@ impl Checks {
         };
         // Boxed, or each layer of `measure` would keep room for the request.
         let answer = Box::pin(async {
-            if path.is_some_and(|path| is_exempt(path, right)) {
+            if is_urgent || path.is_some_and(|path| is_exempt(path, right)) {
                 guarded(request).await
             } else {
                 self.admission.admit(request, guarded).await

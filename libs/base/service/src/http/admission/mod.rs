@@ -8,7 +8,7 @@ mod ticket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -21,12 +21,15 @@ use prometheus_client::metrics::gauge;
 pub use self::response_budget::{ResponseBudget, ResponseFull};
 use self::ticket::{Interruption, SMALL_BODY_BYTES, Ticket, known_bytes};
 use super::error::ApiError;
+use super::warnings::Effect;
 use crate::auth::{Answer, Right};
 use crate::memory::{Budget, Gauge, OVERLOADED_DETAIL, OVERLOADED_HEADER, Reservation};
 use crate::metrics::Metrics;
 
 /// How the routes of health checks and metrics end.
 const PROBES: [&str; 5] = ["/health", "/health/live", "/ready", "/ready/voting", "/metrics"];
+/// Longest body of a stop that is served under any load.
+const URGENT_BODY_BYTES: u64 = 4_096;
 /// Shortest time between two warnings of overload.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -57,6 +60,11 @@ pub fn release_admission() {
 /// Whether a route is served under any load. Coordinators limit their own messages, and rejecting one would waste admitted work.
 pub(super) fn is_exempt(route: &str, right: Right) -> bool {
     right == Right::Replicate || PROBES.iter().any(|probe| route.ends_with(probe))
+}
+
+/// Whether a request is a stop that is served under any load. Its body must be so short that the limit on connections bounds the memory.
+pub(super) fn is_urgent(effect: Effect, request: &Request) -> bool {
+    effect == Effect::Stop && request.body().size_hint().upper().is_some_and(|bytes| bytes <= URGENT_BODY_BYTES)
 }
 
 /// Marks a request on a connection for which the server has no room.

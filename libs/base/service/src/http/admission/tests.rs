@@ -108,3 +108,17 @@ async fn parts_of_a_response_count_before_it_is_built_and_until_it_is_sent() {
     assert_eq!(unsent.map(|response| known_bytes(response.body()) * 4 / MIB), [5, 3, 0]);
     assert_eq!(known_bytes(parts(4 * MIB).await.body()), 4 * MIB);
 }
+
+#[test]
+fn only_a_stop_with_a_short_body_bypasses_the_pools() {
+    let chunked = || Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
+    for (effect, body, expected) in [
+        (Effect::Stop, Body::empty(), true),
+        (Effect::Stop, Body::from(r#"{"reason":"wind"}"#), true),
+        (Effect::Stop, Body::from(vec![b' '; MIB]), false),
+        (Effect::Stop, chunked(), false),
+        (Effect::Change, Body::empty(), false),
+    ] {
+        assert_eq!(is_urgent(effect, &Request::new(body)), expected, "{effect:?}");
+    }
+}

@@ -142,6 +142,7 @@ fn meaning(status: u16) -> &'static str {
         404 => "Not found",
         408 => "The request was not received in time",
         409 => "The request conflicts with the current state",
+        412 => "The state is not the one that the sender saw",
         413 => "The body is too large",
         414 => "The path and query are too long",
         415 => "The body has an unsupported compression, or is not text",

@@ -15,7 +15,7 @@ pub enum Effect {
     /// It changes nothing, and only warns. The default for `GET`.
     #[default]
     Read,
-    /// It stops drones, and only warns: a stop that fails does more harm than one that goes too far.
+    /// It stops drones, and only warns: a stop that fails does more harm than one that goes too far. It is also admitted under any load.
     Stop,
     /// It rejects a dry run or a condition, and warns of the rest. The default for other methods.
     Change,
