@@ -6,6 +6,7 @@ import { orderOf } from "/dashboard/drone-trouble.js";
 import { zone } from "/dashboard/format.js";
 import { addWords, t } from "/dashboard/i18n.js";
 import { request } from "/dashboard/request.js";
+import { SeenStops } from "/dashboard/seen-stops.js";
 import { mayOperate } from "/dashboard/session.js";
 import { isOutByItself } from "/dashboard/withheld.js";
 
@@ -75,9 +76,10 @@ export class DroneActions {
   }
 
   async putBack() {
-    const { id } = this.drone;
+    const { id, out_of_service: shown } = this.drone;
+    const path = pathOf(id, "out-of-service");
     const done = (drone) => t(drone.out_of_service ? "drone.in.fleet" : "drone.in.done", { id });
-    await showResult(request(pathOf(id, "out-of-service"), { method: "DELETE" }), done);
+    await showResult(new SeenStops(path).send(path, { method: "DELETE" }, shown), done);
   }
 
   callBack() {
@@ -85,15 +87,17 @@ export class DroneActions {
     const chargers = this.map.city?.chargers ?? [];
     // A drone on its way to the pick-up may have the parcel by the time the operator confirms.
     const parcel = orderOf(this.drone) ? [choiceField("parcel", "recall.parcel", ["deliver", "return"])] : [];
+    const seen = new SeenStops(pathOf(id, "out-of-service"));
     const send = (form) => {
       const body = { charger: chargers[form.get("charger")]?.pos, parcel: form.get("parcel") ?? undefined };
-      return request(pathOf(id, "recall"), { body });
+      return seen.send(pathOf(id, "recall"), { body });
     };
-    confirmAction({ name: "recall", values: { id }, fields: [chargerField(chargers), ...parcel], send });
+    confirmAction({ name: "recall", values: { id }, fields: [seen.node, chargerField(chargers), ...parcel], send });
   }
 
   async cancelRecall() {
     const { id } = this.drone;
-    await showResult(request(pathOf(id, "recall"), { method: "DELETE" }), () => t("recall.cancel.done", { id }));
+    const sent = new SeenStops(pathOf(id, "out-of-service")).send(pathOf(id, "recall"), { method: "DELETE" });
+    await showResult(sent, () => t("recall.cancel.done", { id }));
   }
 }

@@ -4,6 +4,7 @@ import { confirmAction, reasonField, reasonOf, setWords } from "/dashboard/contr
 import { button } from "/dashboard/dom.js";
 import { addWords } from "/dashboard/i18n.js";
 import { request } from "/dashboard/request.js";
+import { SeenStops } from "/dashboard/seen-stops.js";
 import { mayOperate } from "/dashboard/session.js";
 
 addWords({
@@ -53,6 +54,7 @@ export class FleetSwitch {
   }
 
   putBack() {
-    confirmAction({ name: "fleet.in", fields: [], send: () => request(PATH, { method: "DELETE" }) });
+    const seen = new SeenStops(PATH);
+    confirmAction({ name: "fleet.in", fields: [seen.node], send: () => seen.send(PATH, { method: "DELETE" }) });
   }
 }

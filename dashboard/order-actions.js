@@ -32,7 +32,7 @@ export class OrderActions {
     this.no = button({ class: "small", "data-i18n": "cancel.no" }, () => this.ask(false).focus());
     // "Keep it" takes the place of the first button, so that a double click cancels nothing.
     this.cancelling = el("div", { class: "actions" }, this.begin, this.no, this.yes);
-    this.end = button({ class: "small danger", "data-i18n": "end.button" }, () => endOrder(this.id));
+    this.end = button({ class: "small danger", "data-i18n": "end.button" }, () => endOrder(this.id, this.isOnBoard));
     const copy = button({ class: "small", "data-i18n": "order.copy" }, () => this.copy());
     this.root = el("div", { class: "actions order-actions" }, this.code, copy, this.track, this.journey, this.cancelling, this.end);
   }
@@ -42,7 +42,8 @@ export class OrderActions {
     this.root.hidden = !order;
     if (!order) return;
     this.cancelling.hidden = !isLive || !OPEN.has(order.status) || order.leg === "to_destination";
-    this.end.hidden = !isLive || !mayOperate() || order.leg !== "to_destination";
+    this.end.hidden = !isLive || !mayOperate() || !OPEN.has(order.status);
+    this.isOnBoard = order.leg === "to_destination";
     if (order.id === this.id) return;
     this.id = order.id;
     setText(this.code, order.id);

@@ -20,7 +20,7 @@ let clockOffsetSec = 0;
  * The answer's JSON, read by `parse`; null for 204. An error has the server's own words, the `details` that name a field, and its
  * `status`, which is missing when nothing answered.
  */
-export async function request(path, { body, method = body ? "POST" : "GET", headers = {}, onWarning, parse = JSON.parse } = {}) {
+export async function request(path, { body, method = body ? "POST" : "GET", headers = {}, onWarning, onTag, parse = JSON.parse } = {}) {
   const signal = AbortSignal.timeout(method === "GET" ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS);
   const content = body ? { body: JSON.stringify(body), headers: { "Content-Type": "application/json", ...headers } } : { headers };
   const answer = await fetch(path, { method, signal, ...content }).catch(() => null);
@@ -28,6 +28,7 @@ export async function request(path, { body, method = body ? "POST" : "GET", head
   const offset = (Date.parse(answer.headers.get("Date")) - Date.now()) / 1000;
   if (Math.abs(offset - clockOffsetSec) > CLOCK_TOLERANCE_SEC) clockOffsetSec = offset;
   if (answer.headers.has("X-Warning")) onWarning?.(answer.headers.get("X-Warning"));
+  if (answer.headers.has("ETag")) onTag?.(answer.headers.get("ETag"));
   if (answer.ok) return answer.status === 204 ? null : parse(await answer.text());
   const { status } = answer;
   if (status === 401) checkSession();

@@ -70,8 +70,6 @@ pub enum Change {
         /// The recall that this was planned for. A newer one must not be overridden.
         recall: Option<Recall>,
     },
-    /// A recalled drone has arrived.
-    ArriveHome,
     /// Remember these orders as infeasible for it.
     Missed {
         /// Their ids.
@@ -123,7 +121,6 @@ impl Change {
             Self::Retired { .. } => "retired",
             Self::Withdraw { .. } => "withdraw",
             Self::SendHome { .. } => "send_home",
-            Self::ArriveHome => "arrive_home",
             Self::Missed { .. } => "missed",
             Self::Release { .. } => "release",
             Self::Resume { .. } => "resume",
@@ -143,7 +140,7 @@ impl Change {
     pub fn apply(&self, drone: &Drone) -> Result<Option<Drone>, DroneError> {
         match self {
             // An operator has stepped in since this was planned.
-            Self::Wake | Self::TopUp | Self::Divert { .. } | Self::Retire if drone.is_withheld() => Ok(None),
+            Self::Wake | Self::TopUp | Self::Divert { .. } | Self::Retire if !drone.may_get_orders() => Ok(None),
             Self::Charge { .. } if drone.recall.is_some() => Ok(None),
             Self::SendHome { recall, .. } if *recall != drone.recall => Ok(None),
             Self::Wake => drone.wake().map(Some),
@@ -164,7 +161,6 @@ impl Change {
                 }
             }
             Self::SendHome { at, .. } => drone.sent_home(*at).map(Some),
-            Self::ArriveHome => Ok(drone.arrived_home()),
             Self::Missed { delivery_ids } => Ok(drone.missed(delivery_ids.iter().map(String::as_str))),
             Self::Release { delivery_id } => drone.release(delivery_id).map(Some),
             Self::Resume { delivery_id, .. } => drone.resume(delivery_id).map(Some),

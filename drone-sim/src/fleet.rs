@@ -70,7 +70,7 @@ pub async fn register(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<u
         let ops = chunk
             .iter()
             .map(|number| Drone::new(*number, zones))
-            .map(|drone| Stops::new(stops.get(&drone.id), None).applied_to(&drone).unwrap_or(drone))
+            .map(|drone| Stops { own: stops.get(&drone.id), ..Stops::default() }.applied_to(&drone).unwrap_or(drone))
             .map(|drone| op::cas(keys::drone(&drone.id), None, &drone))
             .collect::<Result<_, _>>()?;
         for result in kv.batch(ops, false).await? {

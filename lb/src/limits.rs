@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use service::bucket::Limit;
 
+/// Stops that are forwarded beyond `LB_MAX_REQUESTS`, so that no other traffic keeps one out.
+pub(crate) const STOPS_RESERVED: usize = 64;
+
 /// Gateways tried for a request of which nothing has been sent yet.
 pub(crate) const MAX_ATTEMPTS: usize = 4;
 

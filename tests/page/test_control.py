@@ -83,6 +83,13 @@ def test_the_fleet_stops_and_its_orders_say_why_they_wait(page: Page, fleet: Sys
     expect(page.get_by_test_id("detail")).to_contain_text("the fleet is out of service")
     assert fleet.call("GET", "/fleet/out-of-service")["out_of_service"]["reason"] == "wind"
     button(page, "Put fleet back in service").click()
+    expect(page.get_by_test_id("lifted-stops")).to_contain_text(": wind")
+    fleet.call("PUT", "/fleet/out-of-service", {"reason": "hail"})
+    button(page, "Yes, let it fly").click()
+    expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("stopped again")
+    button(page, "Go back").click()
+    button(page, "Put fleet back in service").click()
+    expect(page.get_by_test_id("lifted-stops")).to_contain_text(": hail")
     button(page, "Yes, let it fly").click()
     expect(row(page, HEAVY)).to_have_text(re.compile(r"busy(?!.*out of service)"))
     fleet.call("DELETE", f"/deliveries/{waiting}")

@@ -34,7 +34,7 @@ TABLES = {
         (r"GET /scenarios|POST /scenarios/run", STAFF),
         (r"POST /alerts/x/acknowledge", "operator"),
         (r"POST /chaos/(x/x|kv)", "operator"),
-        (r"GET /(fleet/out-of-service|deliveries/x/assignment)", STAFF),
+        (r"GET /((fleet|drones/x)/out-of-service|deliveries/x/assignment)", STAFF),
         (r"(PUT|DELETE) /deliveries/x/assignment", "operator"),
         (r"(PUT|DELETE) /(fleet|drones/x)/out-of-service|(POST|DELETE) /drones/x/recall|POST /deliveries/x/end", "operator"),
     ],

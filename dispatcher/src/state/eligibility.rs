@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use domain::control::stops::Permission;
+use domain::control::Permission;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::energy::FULL_PCT;

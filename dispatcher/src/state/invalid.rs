@@ -3,7 +3,7 @@
 use domain::drone::DroneStatus;
 use kv_client::{Version, Versioned};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::silence::limit_sec;
 
@@ -20,6 +20,11 @@ pub(crate) struct InvalidDrone {
 impl InvalidDrone {
     fn field(&self, name: &str) -> Option<&Value> {
         self.stored.as_ref()?.value.get(name)
+    }
+
+    /// The record's fields, as far as they are known.
+    pub(crate) fn fields(&self) -> Option<&Map<String, Value>> {
+        self.stored.as_ref()?.value.as_object()
     }
 
     pub(crate) fn status(&self) -> Option<DroneStatus> {

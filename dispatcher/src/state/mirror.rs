@@ -120,7 +120,7 @@ impl Mirror {
         let known = self.drones.get(&stored.record.id);
         let is_out = stored.record.is_out_by_itself();
         self.has_new_marks |= known.is_none_or(|known| known.record.is_out_by_itself() != is_out);
-        let state = |record: &Drone| (record.status, record.is_withheld());
+        let state = |record: &Drone| (record.status, record.may_get_orders());
         self.changes += u64::from(known.is_none_or(|known| state(&known.record) != state(&stored.record)));
         self.drones.insert(stored.record.id.clone(), stored);
     }

@@ -48,7 +48,7 @@ impl Transition {
 fn ran_low(drone: &Drone) -> bool {
     match drone.trouble() {
         Some(trouble) => trouble.reason == Reason::LowBattery,
-        None => drone.at_charge && drone.status != DroneStatus::Lost && !drone.is_withheld(),
+        None => drone.at_charge && drone.status != DroneStatus::Lost && drone.may_get_orders(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use domain::control::stops::{Stop, Stops};
+use domain::control::stops::{Lift, Stop, Stops};
 use domain::drone::Drone;
 
 use crate::state::timer::Timer;
@@ -13,12 +13,14 @@ pub(crate) struct KnownStops {
     pub(crate) fleet: Option<Stop>,
     /// By the drone's id.
     pub(crate) own: HashMap<String, Stop>,
-    /// When `own` is read again.
+    /// By the drone's id. They are read only while a record shows a stop as lifted.
+    pub(crate) lifts: HashMap<String, Lift>,
+    /// When `own` and `lifts` are read again.
     pub(crate) due: Timer,
 }
 
 impl KnownStops {
     pub(crate) fn of(&self, drone: &Drone) -> Stops<'_> {
-        Stops::new(self.own.get(&drone.id), self.fleet.as_ref())
+        Stops { own: self.own.get(&drone.id), fleet: self.fleet.as_ref(), lift: self.lifts.get(&drone.id) }
     }
 }

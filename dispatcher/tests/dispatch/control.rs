@@ -101,7 +101,7 @@ async fn a_parcel_on_board_is_delivered_and_the_drone_then_stays_even_with_a_cri
         assert_eq!(world.drone(number).pos, NEAR_B);
         world.edit_drone(number, |drone| drone.battery = 20.0);
         assert!(!world.until(5.0, |world| world.drone(number).pos != NEAR_B).await);
-        world.edit_drone(number, |drone| drone.out_of_service = None);
+        world.resume(&world.drone(number).id);
         assert!(world.until(60.0, delivered(&next)).await);
     }
 }
@@ -184,7 +184,7 @@ async fn the_stop_of_the_fleet_holds_for_newcomers_and_across_restarts() {
         resume_fleet(&world).await;
         world.km_per_step = 1.0;
         assert!(world.until(90.0, |world| delivered(&id)(world) && delivered(&later)(world)).await);
-        let withheld = world.fleet().into_iter().filter(Drone::is_withheld);
+        let withheld = world.fleet().into_iter().filter(|drone| !drone.may_get_orders());
         assert_eq!(Vec::from_iter(withheld.map(|drone| drone.id)), ["drone-2"]);
     }
 }
@@ -255,7 +255,7 @@ async fn a_chosen_charger_that_is_out_of_reach_or_gone_is_replaced_by_the_neares
 }
 
 #[tokio::test]
-async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_the_drone() {
+async fn a_stored_stop_is_copied_into_each_new_record_until_an_operator_resumes_the_drone() {
     let mut world = World::new(1, rules());
     store_stop(&world);
     let id = world.order(NEAR_A, NEAR_B, 1.0);
@@ -264,10 +264,37 @@ async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_
         assert!(!world.until(2.0, |world| world.status(&id).has_drone()).await);
         assert_eq!(world.drone(1).out_of_service.unwrap().reason.unwrap(), "rotor");
     }
-    // As a direct write to the record does it.
-    world.edit_drone(1, |drone| drone.out_of_service = None);
+    world.resume("drone-1");
     assert!(world.until(60.0, delivered(&id)).await);
     assert_eq!(world.kv.keys(keys::STOP_PREFIX), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_stop_in_the_record_alone_gets_its_key_so_that_the_drone_cannot_remove_it() {
+    for battery in [json!(90), json!(null)] {
+        let mut world = World::new(1, rules());
+        let sound = world.drone(1);
+        let mut record = json!(sound);
+        (record["out_of_service"], record["battery"]) = (json!({"since": 1, "reason": "rotor"}), battery);
+        world.kv.set("drone:drone-1", &record);
+        let id = world.order(NEAR_A, NEAR_B, 1.0);
+        assert!(world.until(3.0, |world| world.kv.stop_keys("drone-1").own.is_some()).await);
+        world.kv.set_drone(sound);
+        assert!(!world.until(3.0, |world| world.status(&id).has_drone()).await);
+        assert_eq!(world.drone(1).out_of_service.unwrap().reason.unwrap(), "rotor");
+    }
+}
+
+#[tokio::test]
+async fn a_resume_that_is_under_way_is_finished_and_not_undone() {
+    let mut world = World::new(1, rules());
+    take_out(&world, 1);
+    world.step().await;
+    world.edit_drone(1, |drone| drone.resuming = Some(true).into());
+    let id = world.order(NEAR_A, NEAR_B, 1.0);
+    assert!(!world.until(3.0, |world| world.status(&id).has_drone()).await);
+    world.kv.delete(&keys::stop_key("drone-1"));
+    assert!(world.until(60.0, delivered(&id)).await);
 }
 
 #[tokio::test]

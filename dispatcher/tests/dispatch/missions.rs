@@ -57,7 +57,7 @@ async fn a_parcel_waits_at_a_charger_through_restart_autoscaling_and_a_stop() {
     world.draw("");
     assert!(!world.until(5.0, leaves).await);
     assert_eq!(world.delivery(&id).waits_for.unwrap(), "its drone is out of service");
-    world.edit_drone(1, |drone| drone.out_of_service = None);
+    world.resume("drone-1");
     assert!(world.until(5.0, |world| world.delivery(&id).waits_for.is_none()).await);
     assert_eq!((world.drone(1).current_delivery, world.drone(1).trouble()), (Some(id), None));
 }
@@ -73,7 +73,7 @@ async fn a_returned_parcel_fails_its_order_and_keeps_its_drone_out_of_service() 
     world.until(5.0, |_| false).await;
     assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_OUT_OF_RANGE));
     assert!(world.drone(1).is_out_by_itself() && does(Action::ReturnParcel)(&world));
-    world.edit_drone(1, |drone| drone.out_of_service = None);
+    world.resume("drone-1");
     assert!(world.until(3.0, |world| world.drone(1).trouble().is_none()).await);
 }
 

@@ -54,7 +54,7 @@ async fn contradictions_are_repaired() {
     });
     assert!(world.until(5.0, |world| world.status(&half) == DeliveryStatus::Pending).await);
     assert!(world.message_kinds(&half).contains(&"delivery_pending"));
-    world.edit_drone(1, |drone| drone.out_of_service = None);
+    world.resume("drone-1");
     assert!(world.until(3.0, |world| world.delivery(&half).drone_id.as_deref() == Some("drone-1")).await);
     // Somebody takes the drone away with the parcel on board: it is given back.
     world.km_per_step = 1.0;

@@ -227,7 +227,7 @@ async fn a_request_is_checked_at_the_time_of_its_order() {
     world.edit_drone(2, |drone| *drone = drone.taken_out(None, 1.0));
     pass(&mut world, 7_000.0).await;
     assert_eq!(outcome(&world, &id).state, AssignmentState::Waiting);
-    world.edit_drone(2, |drone| *drone = drone.marked(None));
+    world.resume("drone-2");
     pass(&mut world, 200.0).await;
     delivered_by(&mut world, &id, "drone-2").await;
 }
@@ -243,7 +243,8 @@ async fn only_an_order_without_a_request_is_swapped_to_a_nearer_drone() {
             request(&world, &id, "drone-4");
         }
         assert!(world.until(30.0, |world| world.status(&id) == DeliveryStatus::InFlight).await);
-        world.edit_drone(1, |drone| (drone.out_of_service, drone.pos) = (None, Point::new(41.901, 12.47)));
+        world.resume("drone-1");
+        world.edit_drone(1, |drone| drone.pos = Point::new(41.901, 12.47));
         let is_swapped = world.until(3.0, |world| world.delivery(&id).swaps > 0).await;
         assert_eq!(is_swapped, !is_requested);
     }
@@ -336,7 +337,7 @@ async fn a_dispatcher_that_has_not_seen_a_request_assigns_no_other_drone() {
     world.kv.set(&keys::delivery(&id), &order);
     set_status(&world, DroneStatus::Idle);
     world.edit_drone(1, |drone| drone.pos = NEAR_A);
-    world.edit_drone(4, |drone| *drone = drone.marked(None));
+    world.resume("drone-4");
     world.clock.advance(0.2);
     unaware.round(Notifications::default()).await.unwrap();
     assert_eq!(world.status(&id), DeliveryStatus::Pending);

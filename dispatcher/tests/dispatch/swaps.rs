@@ -30,10 +30,8 @@ async fn on_its_way() -> (World, String) {
 
 /// drone-4 is resumed a kilometre from the pick-up.
 fn a_better_one_wakes(world: &World) {
-    world.edit_drone(4, |drone| {
-        drone.out_of_service = None;
-        drone.pos = Point::new(NEAR_A.lat + 0.009, NEAR_A.lon);
-    });
+    world.resume("drone-4");
+    world.edit_drone(4, |drone| drone.pos = Point::new(NEAR_A.lat + 0.009, NEAR_A.lon));
 }
 
 fn has(world: &World, drone_id: &str, id: &str) -> bool {

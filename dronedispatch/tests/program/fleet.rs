@@ -73,7 +73,9 @@ async fn drones_and_the_fleet_go_out_of_service_and_back() {
     fleet.prints("stop --all --reason --json", 2, "nothing was stopped");
     fleet.prints("resume --all", 0, "fleet: in service");
     fleet.prints("status", 0, "Z: rotor\n");
-    assert_eq!(fleet.command("resume drone-1", 0), "drone-1: idle, in service\n");
+    let resumed = fleet.command("resume drone-1", 0);
+    assert!(resumed.starts_with("drone-1: idle, in service\nlifted: the drone's stop since 20"), "{resumed}");
+    assert!(resumed.ends_with("Z: rotor\n"), "{resumed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +87,7 @@ async fn a_stop_is_retried_and_is_listed_and_lifted_without_a_record() {
     fleet.command("stop drone-1 --reason rotor", 0);
     fleet.kv.with(|store| store.remove("drone:drone-1"));
     fleet.prints("status", 0, "drone-1: no record, out of service since 20");
-    assert_eq!(fleet.command("resume drone-1", 0), "drone-1: no record, in service\n");
+    fleet.prints("resume drone-1", 0, "drone-1: no record, in service\n");
     assert_eq!(fleet.command("status", 0), "fleet: in service\n");
 }
 

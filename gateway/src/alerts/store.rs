@@ -97,7 +97,7 @@ impl AlertStore {
         Ok(Snapshot {
             is_truncated: page.next.is_some(),
             stored: page.into_good().collect(),
-            fleet_stop: stop.map(|found| OutOfService::of_fleet(found.value)),
+            fleet_stop: stop.map(|found| OutOfService::of_fleet(&found.value)),
         })
     }
 }

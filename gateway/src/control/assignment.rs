@@ -3,15 +3,17 @@
 //! The gateway only stores the request. The dispatcher decides whether the drone may fly the order.
 
 use axum::extract::State;
+use axum::response::Response;
 use domain::delivery::assignment::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, OpenEntry, TransitionError};
 use domain::keys;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use kv_client::KvError;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use service::http::{ApiError, Json, Path, detached};
 
+use super::precondition::{Precondition, outdated, tagged};
 use super::{Control, Shared};
 use crate::api::handler::{Id, Record, record};
 use crate::kv::error::conflict;
@@ -28,23 +30,25 @@ pub(super) struct DroneChoice {
     drone_id: String,
 }
 
-pub(super) async fn show(
-    State(control): Shared,
-    Path(Id(id)): Path<Id>,
-) -> Result<Record<AssignmentRequest>, ApiError> {
+pub(super) async fn show(State(control): Shared, Path(Id(id)): Path<Id>) -> Result<Response, ApiError> {
     let order = serde_json::from_str(control.orders.listing.delivery(&id).await?.get())
         .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
-    request_of(&order).map(record)
+    Ok(tagged(&AssignmentRequest::revision_of(&order), record(request_of(&order)?)))
 }
 
 pub(super) async fn request(
     State(control): Shared,
     Path(Id(id)): Path<Id>,
+    headers: HeaderMap,
     Json(DroneChoice { drone_id }): Json<DroneChoice>,
 ) -> Result<Record<AssignmentRequest>, ApiError> {
+    let precondition = Precondition::of(&headers, &control);
     check_drone(&control, &drone_id).await?;
     detached(async move {
-        let make = |order: &Delivery| AssignmentRequest::make(order, &drone_id, control.now()).map_err(too_late(order));
+        let make = |order: &Delivery| {
+            let next = AssignmentRequest::make(order, &drone_id, control.now()).map_err(too_late(order))?;
+            if_seen(&precondition, order, next)
+        };
         let order = change(&control.orders, &id, "updated with the requested drone", &make).await?;
         tracing::info!(delivery = id, drone = drone_id, "drone requested");
         update_open_entry(&control, &order).await
@@ -55,14 +59,27 @@ pub(super) async fn request(
 pub(super) async fn withdraw(
     State(control): Shared,
     Path(Id(id)): Path<Id>,
+    headers: HeaderMap,
 ) -> Result<Record<AssignmentRequest>, ApiError> {
+    let precondition = Precondition::of(&headers, &control);
     detached(async move {
-        let withdraw = |order: &Delivery| request_of(order)?.withdraw(order).map_err(too_late(order));
+        let withdraw = |order: &Delivery| {
+            let next = request_of(order)?.withdraw(order).map_err(too_late(order))?;
+            if_seen(&precondition, order, next)
+        };
         let order = change(&control.orders, &id, "updated to withdraw the requested drone", &withdraw).await?;
         tracing::info!(delivery = id, "request for a drone withdrawn");
         update_open_entry(&control, &order).await
     })
     .await
+}
+
+/// `next`, unless it would replace a request of `order` that the sender has not seen.
+fn if_seen(precondition: &Precondition, order: &Delivery, next: Delivery) -> Result<Delivery, ApiError> {
+    if precondition.holds(&AssignmentRequest::revision_of(order))? || next == *order {
+        return Ok(next);
+    }
+    Err(outdated(&format!("the request for a drone for delivery {} has been changed", order.id)))
 }
 
 async fn check_drone(control: &Control, id: &str) -> Result<(), ApiError> {

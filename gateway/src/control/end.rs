@@ -1,4 +1,4 @@
-//! `POST /deliveries/{id}/end`: ends a delivery whose parcel is on board, as failed or as delivered.
+//! `POST /deliveries/{id}/end`: ends an open delivery as delivered, or one whose parcel is on board as failed.
 
 use axum::extract::State;
 use domain::control::REASON_ENDED_BY_OPERATOR;
@@ -30,7 +30,7 @@ pub(super) async fn end_delivery(
 /// Ends the delivery and frees its drone. `code` becomes the `reason` of a failed one. A repeated request changes nothing.
 ///
 /// # Errors
-/// 404, 409 before the pick-up or when it has ended otherwise, 503.
+/// 404, 409 for a failure before the pick-up or when it has ended otherwise, 503.
 pub(super) async fn end(
     control: &Control,
     id: &str,
@@ -44,7 +44,9 @@ pub(super) async fn end(
         }
         record.end(ending, code, note, control.now()).map_err(|error| {
             let detail = match error {
-                TransitionError::Leg { .. } => format!("{error}; cancel it with DELETE /deliveries/{id}"),
+                TransitionError::Leg { .. } => {
+                    format!("{error}; cancel it with DELETE /deliveries/{id}, or end it as delivered")
+                }
                 TransitionError::Status { status, .. } => {
                     format!("delivery {id} has already ended as {}", status.name())
                 }

@@ -1,30 +1,37 @@
-//! An operator's actions: out of service and back, recalls, requests for a drone, and the end of a delivery after its pick-up.
+//! An operator's actions: out of service and back, recalls, requests for a drone, and the end of a delivery.
 //!
 //! The gateway writes an operator's decision into the KV, where it takes effect at once. The dispatcher does what follows from it,
 //! such as taking back an order.
 
 mod assignment;
 mod body;
+mod drone_stop;
 mod end;
-mod out_of_service;
+mod fleet_stop;
+mod precondition;
 mod recall;
 mod records;
 
 use std::sync::Arc;
 
 use axum::extract::State;
-use domain::control::requests::{OutOfServiceRequest, RecallRequest};
+use domain::control::requests::{DroneStops, OutOfServiceRequest, RecallRequest};
+use domain::delivery::assignment::AssignmentRequest;
 use domain::energy::EnergyModel;
 use kv_client::Kv;
 use service::auth::Right;
 use service::http::Effect;
 use service::http::route::{Route, delete, get, post, put};
 
+use self::fleet_stop::FleetStops;
+use self::precondition::conditional;
 use crate::api::handler::EXAMPLE_ID;
 use crate::clock::Clock;
 use crate::drones::DroneReader;
 use crate::orders::Orders;
 use crate::zones::Zones;
+
+const ETAG_DOC: &str = "For `If-Match`, so that a later request applies only to what this response shows";
 
 /// The state of these handlers.
 pub(crate) struct Control {
@@ -50,10 +57,10 @@ pub(crate) fn delivery_routes() -> [Route<Arc<Control>>; 4] {
     let request = "/deliveries/{id}/assignment";
     [
         post("/deliveries/{id}/end", Right::Operate, end::end_delivery)
-            .doc("endDelivery", "End a delivery after its pick-up")
+            .doc("endDelivery", "End a delivery as delivered, or after its pick-up as failed")
             .returns(200, "Ended, by this request or an earlier one. Its drone is free")
             .errors(&[404, 409, 422]),
-        put(request, Right::Operate, assignment::request)
+        conditional(put(request, Right::Operate, assignment::request), request)
             .doc("requestAssignment", "Name the drone for a delivery before its pick-up")
             .description(
                 "This replaces an earlier request. The dispatcher assigns the drone as soon as that is safe, or rejects \
@@ -63,8 +70,10 @@ pub(crate) fn delivery_routes() -> [Route<Arc<Control>>; 4] {
             .errors(&[404, 409, 422]),
         get(request, Right::View, assignment::show)
             .doc("getAssignment", "Get the request for a drone, and its outcome")
+            .response::<AssignmentRequest>(200, "The latest request")
+            .response_header(200, "ETag", ETAG_DOC)
             .errors(&[404, 422]),
-        delete(request, Right::Operate, assignment::withdraw)
+        conditional(delete(request, Right::Operate, assignment::withdraw), request)
             .doc("withdrawAssignment", "Withdraw the request for a drone before the pick-up")
             .description("If the drone is on its way, the dispatcher frees it, and the order waits again.")
             .returns(200, "Withdrawn, by this request or an earlier one")
@@ -74,11 +83,17 @@ pub(crate) fn delivery_routes() -> [Route<Arc<Control>>; 4] {
 }
 
 /// The routes below `/drones` and `/fleet`.
-pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 7] {
+pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 8] {
     let of_drone = |route: Route<Arc<Control>>| route.example("id", "drone-1").errors(&[404, 409, 422]);
     let (drone, fleet, recall) = ("/drones/{id}/out-of-service", "/fleet/out-of-service", "/drones/{id}/recall");
     [
-        of_drone(put(drone, Right::Operate, out_of_service::take_drone_out))
+        get(drone, Right::View, drone_stop::show_stops)
+            .doc("getDroneStops", "Get the stops that hold a drone")
+            .example("id", "drone-1")
+            .response::<DroneStops>(200, "What a resume or a recall would lift")
+            .response_header(200, "ETag", ETAG_DOC)
+            .errors(&[404, 422]),
+        of_drone(put(drone, Right::Operate, drone_stop::take_drone_out))
             .effect(Effect::Stop)
             .doc("takeDroneOutOfService", "Take a drone out of service")
             .description(
@@ -89,25 +104,27 @@ pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 7] {
             .returns(202, "The stop is stored, but the record is not marked yet, so the drone may still take off. Repeat the request")
             .request::<OutOfServiceRequest>()
             .optional_body(),
-        of_drone(delete(drone, Right::Operate, out_of_service::put_drone_back))
+        of_drone(conditional(delete(drone, Right::Operate, drone_stop::put_drone_back), drone))
             .doc("putDroneInService", "Put a drone back in service"),
-        of_drone(post(recall, Right::Operate, recall::recall_drone))
+        of_drone(conditional(post(recall, Right::Operate, recall::recall_drone), drone))
             .doc("recallDrone", "Call a drone back to a charger")
             .description(
                 "It gets no order until it has arrived and charged. An order that is not picked up waits again.",
             )
             .request::<RecallRequest>()
             .optional_body(),
-        of_drone(delete(recall, Right::Operate, recall::cancel_recall)).doc("cancelRecall", "Cancel a drone's recall"),
-        get(fleet, Right::View, out_of_service::show_fleet)
-            .doc("getFleetService", "Get whether the fleet is out of service, and the stops of removed drones"),
-        put(fleet, Right::Operate, out_of_service::take_fleet_out)
+        of_drone(conditional(delete(recall, Right::Operate, recall::cancel_recall), drone)).doc("cancelRecall", "Cancel a drone's recall"),
+        get(fleet, Right::View, fleet_stop::show_fleet)
+            .doc("getFleetService", "Get whether the fleet is out of service, and the stops of removed drones")
+            .response::<FleetStops>(200, "The stops")
+            .response_header(200, "ETag", ETAG_DOC),
+        put(fleet, Right::Operate, fleet_stop::take_fleet_out)
             .effect(Effect::Stop)
             .doc("takeFleetOutOfService", "Take the whole fleet out of service")
             .description("This includes drones that join later. Orders are still accepted, and wait.")
             .request::<OutOfServiceRequest>()
             .optional_body(),
-        delete(fleet, Right::Operate, out_of_service::put_fleet_back)
+        conditional(delete(fleet, Right::Operate, fleet_stop::put_fleet_back), fleet)
             .effect(Effect::Bulk)
             .doc("putFleetInService", "Put the fleet back in service")
             .description("Drones that were taken out by themselves stay out of service."),

@@ -1,6 +1,7 @@
 //! Reads and changes drones' records, which their simulator or autopilot writes at the same time.
 
-use domain::control::stops::{Stops, have_same_marks};
+use domain::control::Marked as _;
+use domain::control::stops::{StopKeys, Stops};
 use domain::drone::Drone;
 use domain::keys;
 use kv_client::{KvError, Swap, Versioned};
@@ -10,41 +11,47 @@ use service::http::ApiError;
 use super::Control;
 use crate::drones::{ZonedDrone, no_drone};
 use crate::kv::error::api_error;
-use crate::kv::read::read;
+use crate::kv::read::read_within;
 use crate::kv::retry::Budget;
-use crate::kv::stops::{Fields, StopKeys, with_fields};
+use crate::kv::stops::{Fields, read_record_and_stops, with_fields};
 
 /// How often a write follows a lost race at once, before the record is read again after a pause.
 const RACES_MAX: usize = 5;
 
 /// Makes the next record from the present one. It runs again if another writer was faster.
-type Change<'a> = dyn Fn(&Drone) -> Result<Drone, ApiError> + Sync + 'a;
+pub(super) type Change<'a> = dyn Fn(&Drone, Stops<'_>) -> Result<Drone, ApiError> + Sync + 'a;
 
 /// The same in place, for a record that may be invalid.
 pub(super) type Edit<'a> = dyn Fn(&mut Fields, Stops<'_>) -> Result<(), ApiError> + Sync + 'a;
 
-/// A drone's record after an edit, `None` if it has none, and its stops before that.
-pub(super) type Edited = (Option<Versioned<Fields>>, StopKeys);
+/// A drone's record, `None` if it has none, and the keys that were read after it.
+pub(super) type Found = (Option<Versioned<Fields>>, StopKeys);
 
 /// Repeats a write that is safe to repeat, until it succeeds or the request's time is up.
 pub(super) async fn retried<T, Fut>(attempt: impl FnMut() -> Fut) -> Result<T, ApiError>
 where
     Fut: Future<Output = Result<T, KvError>>,
 {
-    Budget::start().run(attempt).await.map_err(|failure| {
+    Budget::urgent().run(attempt).await.map_err(|failure| {
         let error = api_error(&failure.error);
         if failure.outcome_unknown { error.with_unknown_outcome() } else { error }
     })
 }
 
-/// The drone's record.
+/// Repeats a read until it succeeds or the request's time is up.
+pub(super) async fn read<T, Fut>(attempt: impl FnMut() -> Fut) -> Result<T, ApiError>
+where
+    Fut: Future<Output = Result<T, KvError>>,
+{
+    read_within(Budget::urgent(), attempt).await
+}
+
+/// The drone's record and its stops.
 ///
 /// # Errors
-/// 404, 409 if the record is not valid, 503.
-pub(super) async fn get(control: &Control, id: &str) -> Result<Drone, ApiError> {
-    let key = keys::drone(id);
-    let found = read(|| control.kv.get::<Fields>(&key)).await?;
-    parse(id, &found.ok_or_else(no_drone)?.value)
+/// 503.
+pub(super) async fn get(control: &Control, id: &str) -> Result<Found, ApiError> {
+    read(|| read_record_and_stops(&control.kv, id)).await
 }
 
 /// Changes a valid record, after marking it with the stops that are in force.
@@ -53,8 +60,8 @@ pub(super) async fn get(control: &Control, id: &str) -> Result<Drone, ApiError> 
 /// 404, 409 if the record is not valid, those of `change`, 503.
 pub(super) async fn update(control: &Control, id: &str, change: &Change<'_>) -> Result<ZonedDrone, ApiError> {
     let edit_valid = |stored: &mut Fields, stops: Stops<'_>| {
-        stops.apply_to_fields(stored);
-        *stored = fields_of(&change(&parse(id, stored)?)?)?;
+        stops.apply(stored);
+        *stored = fields_of(&change(&parse(id, stored)?, stops)?)?;
         Ok(())
     };
     let (stored, _) = edit(control, id, &edit_valid).await?;
@@ -65,19 +72,20 @@ pub(super) async fn update(control: &Control, id: &str, change: &Change<'_>) -> 
 ///
 /// # Errors
 /// Those of `edit`, 503.
-pub(super) async fn edit(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Edited, ApiError> {
+pub(super) async fn edit(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Found, ApiError> {
     retried(|| attempt(control, id, edit)).await?
 }
 
 /// The inner error is final; after the outer one a retry may succeed.
-async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<Edited, ApiError>, KvError> {
-    let (mut found, keys) = StopKeys::read_with_record(&control.kv, id).await?;
+async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<Found, ApiError>, KvError> {
+    let (mut found, keys) = read_record_and_stops(&control.kv, id).await?;
+    // The keys fit a later record only while it has the same marks.
     let mut first = None;
     for _ in 0..RACES_MAX {
         let Some(Versioned { key, value: stored, version }) = found else {
             return Ok(Ok((None, keys)));
         };
-        if !have_same_marks(first.get_or_insert_with(|| stored.clone()), &stored) {
+        if *first.get_or_insert_with(|| stored.marks()) != stored.marks() {
             break;
         }
         let mut value = stored.clone();
@@ -105,7 +113,9 @@ pub(super) fn fields_of(drone: &Drone) -> Result<Fields, ApiError> {
     }
 }
 
-fn parse(id: &str, stored: &Fields) -> Result<Drone, ApiError> {
+/// # Errors
+/// 409 if the record is not valid.
+pub(super) fn parse(id: &str, stored: &Fields) -> Result<Drone, ApiError> {
     Drone::from_fields(id, stored)
         .map_err(|error| ApiError::conflict(format!("drone {id}: its record is not valid ({error})")))
 }

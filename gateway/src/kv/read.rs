@@ -15,7 +15,16 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, KvError>>,
 {
-    Budget::start().run(attempt).await.map_err(|failure| match failure.error {
+    read_within(Budget::start(), attempt).await
+}
+
+/// [`read`] with this budget.
+pub(crate) async fn read_within<T, F, Fut>(budget: Budget<'_>, attempt: F) -> Result<T, ApiError>
+where
+    F: FnMut() -> Fut,
+    Fut: Future<Output = Result<T, KvError>>,
+{
+    budget.run(attempt).await.map_err(|failure| match failure.error {
         // A read changes nothing, so an unknown outcome only means "not available now".
         KvError::Unknown { detail } => api_error(&KvError::Unavailable { detail }),
         error => api_error(&error),

@@ -26,8 +26,11 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 const EXTENDED_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Attempts in progress in this process. Each needs a connection to kvfront, which doubles the memory of a waiting request.
 const ATTEMPTS_MAX: usize = 512;
+/// Further attempts for operators' actions, so that a stop never waits behind orders and reports.
+const URGENT_ATTEMPTS_MAX: usize = 128;
 
 static ATTEMPTS: Semaphore = Semaphore::const_new(ATTEMPTS_MAX);
+static URGENT_ATTEMPTS: Semaphore = Semaphore::const_new(URGENT_ATTEMPTS_MAX);
 
 /// Checks whether the KV is alive, even if slow. As long as it is, waiting can help.
 pub(crate) type IsAlive<'a> = dyn Fn() -> BoxFuture<'a, bool> + Send + Sync + 'a;
@@ -38,6 +41,7 @@ pub(crate) struct Budget<'a> {
     start: Instant,
     /// Set only for an extendable budget.
     is_alive: Option<&'a IsAlive<'a>>,
+    permits: &'a Semaphore,
 }
 
 /// The error after the last attempt.
@@ -52,7 +56,12 @@ pub(crate) struct RetryError {
 impl<'a> Budget<'a> {
     /// A budget that starts now.
     pub(crate) fn start() -> Self {
-        Self { start: Instant::now(), is_alive: None }
+        Self { start: Instant::now(), is_alive: None, permits: &ATTEMPTS }
+    }
+
+    /// A budget that starts now, for an operator's action.
+    pub(crate) fn urgent() -> Self {
+        Self { permits: &URGENT_ATTEMPTS, ..Self::start() }
     }
 
     /// A budget that starts now and lasts up to [`EXTENDED_TIMEOUT`] as long as the KV is alive. If the KV is not
@@ -77,7 +86,7 @@ impl<'a> Budget<'a> {
             self.start + REQUEST_TIMEOUT
         };
         loop {
-            let error = match self.attempt_once(&ATTEMPTS, until, &mut attempt).await {
+            let error = match self.attempt_once(until, &mut attempt).await {
                 Ok(value) => return Ok(value),
                 Err(error) => error,
             };
@@ -112,17 +121,12 @@ impl<'a> Budget<'a> {
     }
 
     /// Makes one attempt, if it gets a permit early enough before `until`.
-    async fn attempt_once<T, Fut>(
-        self,
-        permits: &Semaphore,
-        until: Instant,
-        attempt: impl FnOnce() -> Fut,
-    ) -> Result<T, KvError>
+    async fn attempt_once<T, Fut>(self, until: Instant, attempt: impl FnOnce() -> Fut) -> Result<T, KvError>
     where
         Fut: Future<Output = Result<T, KvError>>,
     {
-        let Ok(_permit) = timeout_at(until - (REQUEST_TIMEOUT - RETRY_FOR), permits.acquire()).await else {
-            let detail = format!("{ATTEMPTS_MAX} earlier calls are still waiting for the KV");
+        let Ok(_permit) = timeout_at(until - (REQUEST_TIMEOUT - RETRY_FOR), self.permits.acquire()).await else {
+            let detail = "too many earlier calls are still waiting for the KV".to_owned();
             return Err(KvError::Unavailable { detail });
         };
         tokio::select! {

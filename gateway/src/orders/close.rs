@@ -1,4 +1,4 @@
-//! Ends a delivery on request, and frees its drone: the common part of cancelling it and of ending it after its pick-up.
+//! Ends a delivery on request, and frees its drone: the common part of cancelling it and of an operator's end.
 //!
 //! The compare-and-swap of the delivery's record decides, so no lock is needed. A racing assignment either
 //! comes first, and the assigned order is ended, or it finds that the order is not pending and undoes
@@ -21,7 +21,7 @@ use super::notifications::Message;
 use super::traces::context_of;
 use crate::kv::error::{api_error, outcome_unknown};
 use crate::kv::retry::Budget;
-use crate::kv::stops::StopKeys;
+use crate::kv::stops::read_record_and_stops;
 
 /// How many times the update of a drone's record is tried. Races are common: the simulator writes it several
 /// times a second.
@@ -134,7 +134,7 @@ async fn close_record(
 async fn free_drone(orders: &Orders, drone_id: &str, delivery_id: &str) -> Result<(), KvError> {
     let key = keys::drone(drone_id);
     for _ in 0..DRONE_ATTEMPTS_MAX {
-        let (Some(found), stop_keys) = StopKeys::read_with_record(&orders.kv, drone_id).await? else {
+        let (Some(found), stop_keys) = read_record_and_stops(&orders.kv, drone_id).await? else {
             return Ok(());
         };
         let Ok(drone) = Drone::from_fields(drone_id, &found.value) else {

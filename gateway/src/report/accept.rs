@@ -28,7 +28,7 @@ use crate::clock::Clock;
 use crate::config::Config;
 use crate::kv::error::api_error;
 use crate::kv::retry::Budget;
-use crate::kv::stops::StopKeys;
+use crate::kv::stops::read_stops;
 use crate::zones::Zones;
 
 /// What became of a confirmation.
@@ -186,7 +186,7 @@ impl Reports {
         };
         // A stop holds from its response on, even if the record lacks it. After a lost race, a stop may be trying to mark the record.
         if found.is_none() || is_retry || drone.depends_on_stops(zones) {
-            let keys = StopKeys::read(&self.kv, id).await?;
+            let keys = read_stops(&self.kv, id).await?;
             drone = keys.stops().applied_to(&drone).unwrap_or(drone);
         }
         let (rule, city) = (self.rule, Arc::clone(zones));

@@ -10,7 +10,7 @@ use service::http::ApiError;
 use crate::drones::no_drone;
 use crate::kv::error::api_error;
 use crate::kv::retry::Budget;
-use crate::kv::stops::StopKeys;
+use crate::kv::stops::read_record_and_stops;
 
 /// # Errors
 /// 404, 409 while it has an order, 503.
@@ -23,7 +23,7 @@ pub(super) async fn remove(kv: &Kv, id: &str) -> Result<(), ApiError> {
 
 /// The inner error is final; after the outer one a retry may succeed.
 async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
-    let (Some(found), stop_keys) = StopKeys::read_with_record(kv, id).await? else {
+    let (Some(found), stop_keys) = read_record_and_stops(kv, id).await? else {
         return Ok(Err(no_drone()));
     };
     let record = found.value;
@@ -36,10 +36,11 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
         return Ok(Err(ApiError::conflict(detail)));
     }
     // From now on the key alone says whether it is stopped. The dispatcher and direct writers stop a drone by its mark alone.
-    match stop_keys.stops().own_mark(&record) {
-        Some(mark) if stop_keys.own.as_ref().is_some_and(|own| own.mark == mark) => {}
-        Some(mark) => drop(kv.put(&keys::stop_key(id), &mark).await?),
-        None => stop_keys.delete_own(kv, id).await?,
+    if let Some(mark) = stop_keys.stops().keyless_stop(&record) {
+        kv.cas_version(&keys::stop_key(id), None, &mark, None).await?;
+    }
+    if stop_keys.lift.is_some() {
+        kv.delete(&keys::recall_key(id)).await?;
     }
     // With the version, an order that is assigned at this moment keeps its drone.
     if kv.delete_version(&found.key, &found.version).await? {

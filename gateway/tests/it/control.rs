@@ -235,7 +235,7 @@ async fn a_recall_needs_a_decision_about_a_parcel_on_board() {
     let world = with_drone().await;
     let id = flying(&world, true).await;
     assert_rejected(post(&world, RECALL, Value::Null).await, 409, "set parcel to");
-    assert!(!drone(&world).is_withheld());
+    assert!(drone(&world).may_get_orders());
 
     let (_, delivers) = post(&world, RECALL, json!({"parcel": "deliver"})).await;
     assert!(delivers["current_delivery"] == id && delivers["recall"].is_object());
@@ -290,7 +290,7 @@ async fn a_drone_out_of_service_is_recalled_when_its_order_is_ended() {
 }
 
 #[tokio::test]
-async fn only_an_order_after_its_pick_up_is_ended_and_only_with_a_reason() {
+async fn only_an_order_after_its_pick_up_is_ended_as_failed_and_only_with_a_reason() {
     let world = with_drone().await;
     let end = format!("/deliveries/{}/end", flying(&world, false).await);
     let reason = json!({"reason": "broken"});
@@ -303,4 +303,17 @@ async fn only_an_order_after_its_pick_up_is_ended_and_only_with_a_reason() {
     ] {
         assert_rejected(post(&world, &end, body).await, 422, words);
     }
+}
+
+#[tokio::test]
+async fn an_order_that_has_arrived_by_other_means_is_closed_before_its_pick_up() {
+    let world = with_drone().await;
+    let waiting = world.order().await["id"].as_str().unwrap().to_owned();
+    for id in [waiting, flying(&world, false).await] {
+        let request = json!({"status": "delivered", "reason": "flown before the restore"});
+        let (status, ended) = post(&world, &format!("/deliveries/{id}/end"), request).await;
+        assert_eq!((status, &ended["status"]), (200, &json!("delivered")), "{ended}");
+        assert_eq!(world.kv.value(&keys::open(&id)), None);
+    }
+    assert_eq!(drone(&world).status, DroneStatus::Idle);
 }

@@ -1,9 +1,10 @@
-//! A stop holds until an operator lifts it: against recalls, removal, reports and a failing KV.
+//! A stop holds until an operator lifts it: against recalls, late requests, removal, reports and a failing KV.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use kv_client::testing::{Call, Fault};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::control::{assert_rejected, post, put};
@@ -11,6 +12,7 @@ use crate::world::World;
 
 const OUT: &str = "/drones/a/out-of-service";
 const FLEET: &str = "/fleet/out-of-service";
+const RECALL: &str = "/drones/a/recall";
 const KEY: &str = "out_of_service:a";
 
 fn landed_at(lat: f64, lon: f64) -> Value {
@@ -117,15 +119,132 @@ async fn a_stop_outlives_the_record_even_if_it_was_only_a_mark() {
 }
 
 #[tokio::test]
-async fn a_resume_in_the_record_alone_lifts_the_stop() {
+async fn a_drone_lifts_no_stop_by_writing_its_record() {
+    let forgeries: [fn(&mut Value); 3] = [
+        |record| record["out_of_service"] = Value::Null,
+        |record| record["resuming"] = json!(true),
+        |record| (record["recall"], record["status"]) = (json!({"since": 4e9}), json!("charging")),
+    ];
+    for (path, forge) in [OUT, FLEET].into_iter().flat_map(|path| forgeries.map(|forge| (path, forge))) {
+        let world = with_landed_drone().await;
+        stop(&world, path).await;
+        takes_off(&world).await;
+        edit_record(&world, forge);
+        assert!(!takes_off(&world).await && is_marked(&world), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_recall_to_where_the_drone_stands_ends_at_once() {
+    let world = World::start().await;
+    post(&world, "/drones/a/report", at_charger()).await;
+    stop(&world, OUT).await;
+    let (status, drone) = post(&world, "/drones/a/recall", Value::Null).await;
+    assert_eq!((status, drone.get("recall")), (200, None), "{drone}");
+}
+
+/// What lb sends after it has asked for the condition. It reaches the gateway when the result is awaited.
+async fn held_back(world: &World, method: Method, path: &str, body: Value) -> impl Future<Output = u16> + use<> {
+    let request = || {
+        let request = world.client.request(method.clone(), world.url(path)).header("x-ask-first", "1");
+        if body.is_null() { request } else { request.body(body.to_string()) }
+    };
+    let before = world.kv.with(|store| store.version("drone:a"));
+    let answer = request().send().await.unwrap();
+    assert_eq!((answer.status().as_u16(), world.kv.with(|store| store.version("drone:a"))), (428, before));
+    let request = request().header("if-match", &answer.headers()["etag"]);
+    async move { request.send().await.unwrap().status().as_u16() }
+}
+
+#[tokio::test]
+async fn a_late_resume_or_recall_lifts_no_later_stop() {
+    for (stopped, method, path) in [
+        (FLEET, Method::DELETE, FLEET),
+        (OUT, Method::DELETE, OUT),
+        (FLEET, Method::POST, RECALL),
+        (OUT, Method::POST, RECALL),
+    ] {
+        for is_resumed_between in [false, true] {
+            let world = with_landed_drone().await;
+            stop(&world, stopped).await;
+            let late = held_back(&world, method.clone(), path, Value::Null).await;
+            if is_resumed_between {
+                assert_eq!(world.delete(stopped).await.0, 200);
+            }
+            stop(&world, stopped).await;
+            assert_eq!(late.await, 412, "{method} {path}");
+            assert!(!takes_off(&world).await && is_marked(&world), "{method} {path}");
+            assert_eq!(held_back(&world, method.clone(), path, Value::Null).await.await, 200);
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_second_copy_of_a_request_changes_nothing() {
+    for path in [FLEET, OUT, RECALL] {
+        let world = with_landed_drone().await;
+        stop(&world, if path == FLEET { FLEET } else { OUT }).await;
+        let late = held_back(&world, Method::DELETE, path, Value::Null).await;
+        assert_eq!((world.delete(path).await.0, late.await), (200, 200), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_late_recall_or_cancellation_does_not_undo_the_later_one() {
     let world = with_landed_drone().await;
     stop(&world, OUT).await;
-    edit_record(&world, |record| drop(record.as_object_mut().unwrap().remove("out_of_service")));
-    takes_off(&world).await;
-    assert!(!is_marked(&world));
-    assert_eq!(world.get(FLEET).await.1, json!({"out_of_service": null}));
-    world.client.delete(world.url("/drones/a")).send().await.unwrap();
-    assert_eq!(world.kv.value(KEY), None);
+    let late = held_back(&world, Method::POST, RECALL, Value::Null).await;
+    assert_eq!((world.delete(RECALL).await.0, late.await), (200, 412));
+    assert!(!takes_off(&world).await);
+    let late = held_back(&world, Method::DELETE, RECALL, Value::Null).await;
+    recall(&world).await;
+    assert_eq!(late.await, 412);
+    assert!(takes_off(&world).await);
+}
+
+#[tokio::test]
+async fn a_late_request_for_a_drone_does_not_undo_its_withdrawal() {
+    let world = with_landed_drone().await;
+    let path = format!("/deliveries/{}/assignment", world.order().await["id"].as_str().unwrap());
+    let choice = json!({"drone_id": "a"});
+    let late = held_back(&world, Method::PUT, &path, choice.clone()).await;
+    assert_eq!(put(&world, &path, choice).await.0, 200);
+    assert_eq!((world.delete(&path).await.0, late.await), (200, 412));
+    assert_eq!(world.get(&path).await.1["state"], "withdrawn");
+}
+
+#[tokio::test]
+async fn a_stop_that_comes_while_a_bare_resume_waits_for_the_kv_holds() {
+    for (path, key) in [(FLEET, "fleet_out_of_service"), (OUT, KEY)] {
+        let world = with_landed_drone().await;
+        stop(&world, path).await;
+        world.kv.before_next(Call::Delete, move |store| drop(store.set(key, &json!({"since": 5, "reason": "later"}))));
+        assert_eq!(world.delete(path).await.0, 412, "{path}");
+        assert_eq!(world.kv.value(key).unwrap()["reason"], "later");
+    }
+}
+
+#[tokio::test]
+async fn a_stop_that_came_while_lb_waited_for_the_tag_holds() {
+    let world = with_landed_drone().await;
+    stop(&world, FLEET).await;
+    let tag = world.client.get(world.url(FLEET)).send().await.unwrap().headers()["etag"].clone();
+    let resume = || world.client.delete(world.url(FLEET)).header("if-match", &tag);
+    assert_eq!(resume().header("x-waited-ms", "3600000").send().await.unwrap().status(), 412);
+    assert_eq!(resume().send().await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn a_bare_resume_lifts_a_stop_of_any_value() {
+    for value in [json!(false), json!({"since": 4e9}), json!("wind")] {
+        let world = with_landed_drone().await;
+        for (path, key) in [(FLEET, "fleet_out_of_service"), (OUT, KEY)] {
+            world.kv.set(key, &value);
+            assert!(!takes_off(&world).await && is_marked(&world));
+            assert_eq!((world.delete(path).await.0, world.kv.value(key)), (200, None), "{value}");
+        }
+        assert!(!is_marked(&world));
+    }
 }
 
 #[tokio::test]
@@ -172,6 +291,7 @@ async fn a_kv_that_takes_no_new_key_prevents_no_stop_but_the_removal() {
     let world = with_landed_drone().await;
     world.kv.fail_next(Call::Put, 10_000, Fault::Unavailable);
     stop(&world, OUT).await;
+    world.kv.fail_next(Call::Cas, 10_000, Fault::Unavailable);
     assert_eq!(world.delete("/drones/a").await.0, 503);
     assert!(is_marked(&world));
 }

@@ -23,13 +23,13 @@ pub struct LimitArgs {
     #[arg(long, env = "LB_MAX_CONNECTIONS_PER_CLIENT", default_value = "0", value_name = "N", help_heading = "Limits")]
     pub lb_max_connections_per_client: usize,
 
-    /// Maximum requests in flight, including open event streams; others get 503
+    /// Maximum requests in flight, including open event streams; others get 503, except 64 further stops
     #[arg(long, env = "LB_MAX_REQUESTS", default_value = "4096", value_parser = at_least_one, value_name = "N",
         help_heading = "Limits")]
     pub lb_max_requests: usize,
 
-    /// Maximum concurrent event streams and WebSockets; others get 503. With SECURE=1, the default is three quarters of
-    /// LB_MAX_REQUESTS or LB_MAX_CONNECTIONS, whichever is smaller
+    /// Maximum concurrent event streams and WebSockets; others get 503. The default is three quarters of
+    /// LB_MAX_REQUESTS or LB_MAX_CONNECTIONS, whichever is smaller, which leaves room for orders and drones' reports
     #[arg(long, env = "LB_MAX_STREAMS", value_parser = at_least_one, value_name = "N", help_heading = "Limits")]
     pub lb_max_streams: Option<usize>,
 
@@ -83,11 +83,10 @@ impl From<&Config> for Limits {
         let allowed = FileBudget::of_process().for_proxy(args.lb_max_requests);
         let connections = args.lb_max_connections.min(allowed);
         let capacity = args.lb_max_requests.min(connections);
-        let reserved = if config.door.security.is_on() { capacity / 4 } else { 0 };
         Self {
             connections: connections.min(tokio::sync::Semaphore::MAX_PERMITS),
             requests: args.lb_max_requests,
-            streams: args.lb_max_streams.unwrap_or(capacity - reserved),
+            streams: args.lb_max_streams.unwrap_or(capacity - capacity / 4),
             head_bytes: args.lb_max_head_bytes,
             uri_bytes: args.lb_max_uri_bytes,
             body_bytes: match args.lb_max_body_bytes {

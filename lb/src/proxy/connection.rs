@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use service::auth::Right;
+use service::http::ask_first::ASK_HEADER;
 use service::metrics;
 use tokio::net::TcpStream;
 
@@ -16,13 +17,14 @@ use crate::admission::clients::ConnectionLimitReached;
 use crate::admission::permit::Permit;
 use crate::admission::rate_limit::Kind;
 use crate::error::{BodyError, ProxyError};
-use crate::http1::head::Framing;
 use crate::http1::head::request::{self, Method, Origin, Request};
-use crate::limits::{BUFFER_BYTES, LINGER, LINGER_MAX};
+use crate::http1::head::{Framing, header};
+use crate::limits::{BUFFER_BYTES, LINGER, LINGER_MAX, STOPS_RESERVED};
 use crate::net::buffer::Buffer;
 use crate::net::socket::Socket;
 use crate::net::timer::{Direction, Timer};
 use crate::outage;
+use crate::proxy::ask_first;
 use crate::proxy::connection_state::Connection;
 use crate::proxy::download::{begin_own_head, own_head};
 use crate::proxy::exchange::Outcome;
@@ -260,8 +262,8 @@ impl Connection {
     async fn forward(&mut self, request: &Request, rest: &mut RemainingBody) -> Result<Outcome, ProxyError> {
         let worker = Rc::clone(&self.worker);
         let shared = &worker.shared;
+        let kind = Kind::of(&self.entry.method, &self.entry.path);
         if !UNLIMITED_PATHS.contains(&&*self.entry.path) {
-            let kind = Kind::of(&self.entry.method, &self.entry.path);
             shared.limiter.check(kind, self.entry.client, self.entry.credential.text(), self.entry.started).map_err(
                 |rejection| {
                     shared.metrics.limited(rejection.scope);
@@ -270,12 +272,13 @@ impl Connection {
             )?;
         }
         rest.check(shared.limits.body_bytes).map_err(ProxyError::RequestBody)?;
-        let _slot =
-            Permit::take(&shared.forwarding, shared.limits.requests).ok_or(ProxyError::Busy(shared.limits.requests))?;
+        let reserved = if kind == Kind::Stop { STOPS_RESERVED } else { 0 };
+        let slot = Permit::take(&shared.forwarding, shared.limits.requests.saturating_add(reserved));
+        let _slot = slot.ok_or(ProxyError::Busy(shared.limits.requests))?;
         let _buffers = shared.reserve_request(self.head.len(), request.framing)?;
         let service = shared.routes.of(&self.entry.path);
         service.expected_service.add_header(&mut self.head);
-        request.framing.finish(&mut self.head);
+        let asks_first = !request.is_safe() && ask_first::applies(&self.entry.method, &self.entry.path);
         self.body.clear();
         let mut reserved = None;
         if *rest != RemainingBody::Nothing {
@@ -294,11 +297,17 @@ impl Connection {
                 from: &mut self.stream.half(),
                 input: &mut self.input,
             };
-            let may_retry = request.is_retryable();
+            let may_retry = request.is_retryable() || asks_first;
             let buffered = upload.buffer_body(rest, may_retry, &shared.replay_memory, &mut self.body);
             reserved = buffered.await.map_err(ProxyError::RequestBody)?;
         }
-        let outcome = self.exchange(service, request, rest).await;
+        // The request is sent twice then, so its body must be at hand.
+        let asks_first = asks_first && *rest == RemainingBody::Nothing;
+        if asks_first {
+            header(&mut self.head, ASK_HEADER, b"1");
+        }
+        request.framing.finish(&mut self.head);
+        let outcome = self.exchange(service, request, rest, asks_first).await;
         drop(reserved);
         Ok(outcome)
     }

@@ -6,6 +6,7 @@
 //! - The connection broke after the request was sent: one retry on another gateway, if the body was buffered. Only for
 //!   GET, HEAD, OPTIONS, PUT, DELETE, and POST with an `Idempotency-Key`.
 //! - The gateway is silent while another one is healthy: also one retry, for the same requests.
+//! - The gateway has answered [lb's question](ask_first): the request goes to it again, with the condition. That is no retry.
 //! - Otherwise there is no retry, neither after a timeout nor after a response, even if it is an error. More requests
 //!   do not help a slow system, and a gateway's response is final.
 //!
@@ -26,12 +27,14 @@ use crate::balancing::backends::{Backends, Pick};
 use crate::balancing::check;
 use crate::balancing::routes::Service;
 use crate::error::{BodyError, ProxyError};
+use crate::http1::head::Framing;
 use crate::http1::head::request::Request;
 use crate::limits::MAX_ATTEMPTS;
 use crate::net::buffer::Buffer;
 use crate::net::socket::{Half, Socket};
 use crate::net::timer::{Direction, Elapsed};
 use crate::net::upstream::{Reuse, Upstream};
+use crate::proxy::ask_first;
 use crate::proxy::connection_state::Connection;
 use crate::proxy::download::{Download, End, HeadError};
 use crate::proxy::transfer::race;
@@ -61,6 +64,17 @@ enum SendOutcome {
     /// The gateway is silent, another one may respond, and the retry budget allows a retry.
     Silent,
     TimedOut,
+    /// The gateway has answered lb's question, and the request's head has the condition now.
+    Answered,
+}
+
+/// What may follow an attempt.
+#[derive(Debug, Clone, Copy)]
+struct Sequel {
+    /// The request may go to another gateway if this one falls silent.
+    may_fail_over: bool,
+    /// The request is still lb's question.
+    is_question: bool,
 }
 
 /// Addresses that have been tried for this request.
@@ -90,7 +104,14 @@ impl TriedAddrs {
 impl Connection {
     /// Sends the request to one gateway after another until one has responded, or until a retry is not allowed.
     /// `self.head` and `self.body` hold the head and the body read so far, and `rest` is the unread rest of the body.
-    pub(crate) async fn exchange(&mut self, service: &Service, request: &Request, rest: &mut RemainingBody) -> Outcome {
+    /// `is_question`: the head [asks first](ask_first).
+    pub(crate) async fn exchange(
+        &mut self,
+        service: &Service,
+        request: &Request,
+        rest: &mut RemainingBody,
+        mut is_question: bool,
+    ) -> Outcome {
         let worker = std::rc::Rc::clone(&self.worker);
         let shared = &worker.shared;
         let backends = &service.backends;
@@ -116,7 +137,7 @@ impl Connection {
                 backends.record_broken_exchange(&pick.backend, failed_at - now, failed_at);
             };
             let _in_flight = backends.begin(&pick.backend);
-            // At most two rounds: if a pooled connection was dead, a new one is tried.
+            // If a pooled connection was dead, a new one is tried. An answer to lb's question adds one round.
             loop {
                 let upstream = match self.connect_or_reuse(backends, &pick, reuse).await {
                     Ok(upstream) => upstream,
@@ -130,8 +151,13 @@ impl Connection {
                 };
                 let reused = upstream.reused;
                 let may_retry = retryable && !retried;
-                let (error, should_retry) = match self.send_over(upstream, service, request, rest, may_retry).await {
+                let sequel = Sequel { may_fail_over: may_retry, is_question };
+                let (error, should_retry) = match self.send_over(upstream, service, request, rest, sequel).await {
                     SendOutcome::Ended(outcome) => return outcome,
+                    SendOutcome::Answered => {
+                        is_question = false;
+                        continue;
+                    }
                     SendOutcome::NotSent(error) => {
                         let reason = error.to_string();
                         last_error = Some(ProxyError::Unreachable { backend: service.server(backend), reason });
@@ -232,15 +258,14 @@ impl Connection {
         }
     }
 
-    /// Sends the request over one connection and forwards the response. `may_fail_over`: the request may go to another
-    /// gateway if this one falls silent.
+    /// Sends the request over one connection and forwards the response.
     async fn send_over(
         &mut self,
         upstream: Upstream,
         service: &Service,
         request: &Request,
         rest: &mut RemainingBody,
-        may_fail_over: bool,
+        Sequel { may_fail_over, is_question }: Sequel,
     ) -> SendOutcome {
         let (worker, timer, backends) = (&self.worker, &*self.timer, &service.backends);
         let shared = &worker.shared;
@@ -250,7 +275,7 @@ impl Connection {
         let backend = Arc::clone(&upstream.backend);
         backend.record_request();
         let _stream_permit;
-        let (response, end) = {
+        let (response, end) = 'forward: {
             let (mut client_reads, mut client_writes) = self.stream.split();
             let (mut gateway_reads, mut gateway_writes) = upstream.stream.split();
             // This nearly always sends everything, and it shows at once whether the connection still works.
@@ -306,6 +331,10 @@ impl Connection {
                 backends.record_response(&backend, response.status, took, now);
             }
             self.entry.upstream = Some((backend.addr, took));
+            if is_question && response.status == 428 {
+                // The client must not get this response.
+                break 'forward (response, None);
+            }
             let is_stream = response.is_event_stream || response.status == 101;
             _stream_permit = match shared.admit_response(&self.entry, response.status, is_stream, now) {
                 Ok(permit) => permit,
@@ -320,7 +349,17 @@ impl Connection {
             self.entry.status = response.status;
             self.entry.stream = is_stream;
             let end = race(download.body(&response, &mut self.entry), uploading.as_mut()).await;
-            (response, end.unwrap_or(End::Broken))
+            (response, Some(end.unwrap_or(End::Broken)))
+        };
+        let Some(end) = end else {
+            if !ask_first::add_condition(&mut self.head, &self.out, self.entry.started.elapsed()) {
+                return SendOutcome::Broken("a response with status 428 has no ETag".to_owned());
+            }
+            // Its short body has nearly always come with the head. Otherwise the connection is closed.
+            if response.reusable && response.framing == Framing::Length(from_gateway.len() as u64) {
+                worker.pool.put(upstream, worker.clock.now_ms());
+            }
+            return SendOutcome::Answered;
         };
         if response.status == 101 && end == End::Complete {
             let gateway = (&upstream.stream, &mut from_gateway);

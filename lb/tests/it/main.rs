@@ -11,5 +11,6 @@ mod limits;
 mod origins;
 mod outage;
 mod policies;
+mod stops;
 mod support;
 mod wrong_peers;

@@ -175,7 +175,8 @@ impl Context<'_> {
             Some(OpResult::Failed(error)) => return Attempt::failed(error),
             _ => None,
         };
-        let is_stopped = |drone: &Stored<Drone>| Stops::new(stop.as_ref(), None).are_missing_from(&drone.record);
+        let is_stopped =
+            |drone: &Stored<Drone>| Stops { own: stop.as_ref(), ..Stops::default() }.are_missing_from(&drone.record);
         match (delivery, drone) {
             (Ok(Some(delivery)), Ok(Some(drone))) if !is_stopped(&drone) => match step {
                 // Boxed, because these futures are large and several run at once.

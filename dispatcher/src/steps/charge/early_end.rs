@@ -22,7 +22,7 @@ pub(super) fn may_end(drone: &Drone, rules: &Rules) -> bool {
         && !drone.top_up
         && drone.battery > rules.critical_battery_pct
         && drone.trouble().is_none()
-        && !drone.is_withheld()
+        && drone.may_get_orders()
 }
 
 /// The new pairs. `planned` and `reserved` have the orders that wait for each drone.

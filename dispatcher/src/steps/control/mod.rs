@@ -8,12 +8,13 @@ pub(crate) mod rule;
 
 use std::collections::{BTreeSet, HashMap};
 
-use domain::control::stops::Stop;
+use domain::control::Marked as _;
+use domain::control::stops::{Lift, Stop, Stops};
 use domain::delivery::Delivery;
 use domain::drone::Drone;
-use domain::keys::{self, STOP_PREFIX};
-use kv_client::{KvError, OpResult, Version, op};
-use serde_json::Value;
+use domain::keys::{self, RECALL_PREFIX, STOP_PREFIX};
+use kv_client::{KvError, OpResult, Swap, op};
+use serde_json::{Map, Value};
 
 use crate::limits::{FLEET_PAGE, MIRROR_DRONES_MAX};
 use crate::state::State;
@@ -24,24 +25,25 @@ const STOPS_EVERY_SEC: f64 = 2.0;
 /// Reads the stops, and copies them into the drones' records, or removes them from there. Returns whether any drone's stop is new or gone.
 pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
     let had_new_marks = state.mirror.has_new_marks;
-    let (own, fleet) = (read_own_stops(state).await?, read_fleet_stop(state).await?);
+    let fleet = read_fleet_stop(state).await?;
     match (&state.stops.fleet, &fleet) {
         (None, Some(stop)) => tracing::info!(reason = stop.mark.reason, "the fleet is out of service"),
         (Some(_), None) => tracing::info!("the fleet is back in service"),
         _ => {}
     }
     state.stops.fleet = fleet;
-    if let Some(own) = own {
-        (state.stops.own, state.mirror.has_new_marks) = (own, false);
+    let mut edits = outdated_records(state);
+    // The known keys may be older than a record, so they are read again before they change one.
+    if had_new_marks || !edits.is_empty() || state.stops.due.is_due(state.now(), STOPS_EVERY_SEC) {
+        read_drones_keys(state).await?;
+        state.mirror.has_new_marks = false;
         state.stops.due.done(state.parts.clock.now_unix_sec());
-        delete_obsolete_keys(state).await?;
+        add_missing_keys(state).await?;
+        edits = outdated_records(state);
     }
-    let drones = state.mirror.drones.values().map(|stored| &stored.record);
-    let outdated = drones.filter(|drone| state.stops.of(drone).applied_to(drone).is_some());
-    let edits: Vec<_> = outdated.map(|drone| (drone.id.clone(), drone.clone())).collect();
     // If an operator has acted since the keys were read, they are outdated. The next round reads them again.
     let apply = |state: &State, drone: &Drone, planned: &Drone| {
-        (state.stops.of(drone).applied_to(drone)).filter(|_| drone.has_same_marks(planned))
+        (state.stops.of(drone).applied_to(drone)).filter(|_| drone.marks() == planned.marks())
     };
     let has_changed = had_new_marks || !edits.is_empty();
     state.edit_drones("follow_fleet", edits, apply).await?;
@@ -51,38 +53,72 @@ pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
 async fn read_fleet_stop(state: &State) -> Result<Option<Stop>, KvError> {
     let mut results = state.batch(vec![op::get(keys::FLEET_OUT_OF_SERVICE)]).await?;
     let found = results.pop().map(OpResult::into_got::<Value>).transpose()?.flatten();
-    Ok(found.map(|found| Stop::of_fleet(found.value, found.version.0)))
+    Ok(found.map(|found| Stop::of_fleet(&found.value, found.version.0)))
 }
 
-/// The stops of single drones; `None` while the known ones will do. A stop that a record lacks is read again before it is copied.
-async fn read_own_stops(state: &State) -> Result<Option<HashMap<String, Stop>>, KvError> {
-    let is_missing = |id: &String| (state.mirror.drones.get(id)).is_some_and(|stored| state.lacks_stop(&stored.record));
-    let is_due = state.mirror.has_new_marks || state.stops.due.is_due(state.now(), STOPS_EVERY_SEC);
-    if !is_due && !state.stops.own.keys().any(is_missing) {
-        return Ok(None);
-    }
-    let (mut stops, mut after) = (HashMap::new(), None);
+fn outdated_records(state: &State) -> Vec<(String, Drone)> {
+    let drones = state.mirror.drones.values().map(|stored| &stored.record);
+    let outdated = drones.filter(|drone| state.stops.of(drone).applied_to(*drone).is_some());
+    outdated.map(|drone| (drone.id.clone(), drone.clone())).collect()
+}
+
+async fn read_drones_keys(state: &mut State) -> Result<(), KvError> {
+    let own = scan(state, STOP_PREFIX, Stop::of_drone).await?;
+    let is_any_lifted = state.mirror.drones.values().any(|stored| stored.record.marks().is_stop_lifted());
+    let lifts = if is_any_lifted { scan(state, RECALL_PREFIX, Lift::of).await? } else { HashMap::new() };
+    (state.stops.own, state.stops.lifts) = (own, lifts);
+    Ok(())
+}
+
+/// The keys below `prefix`, by the drone's id. `read` gets the value and the version of each.
+async fn scan<T>(state: &State, prefix: &str, read: fn(&Value, String) -> T) -> Result<HashMap<String, T>, KvError> {
+    let (mut all, mut after) = (HashMap::new(), None);
     loop {
-        let page = state.parts.store.scan(STOP_PREFIX, after.as_deref(), FLEET_PAGE).await?;
-        stops.extend(page.items.into_iter().filter_map(|item| match item {
-            Ok(found) => Stop::of_key(&found.key, &found.value, found.version.0),
-            Err(bad) => Stop::of_key(&bad.key, &Value::Null, bad.version?.0),
+        let page = state.parts.store.scan(prefix, after.as_deref(), FLEET_PAGE).await?;
+        all.extend(page.items.into_iter().filter_map(|item| {
+            let (key, value, version) = match item {
+                Ok(found) => (found.key, found.value, found.version),
+                Err(bad) => (bad.key, Value::Null, bad.version?),
+            };
+            Some((key.strip_prefix(prefix)?.to_owned(), read(&value, version.0)))
         }));
         after = page.next;
-        if after.is_none() || stops.len() >= MIRROR_DRONES_MAX {
-            return Ok(Some(stops));
+        if after.is_none() || all.len() >= MIRROR_DRONES_MAX {
+            return Ok(all);
         }
     }
 }
 
-/// Deletes the keys that a resume has left behind. After a restore, such a key would count as a new stop.
-async fn delete_obsolete_keys(state: &State) -> Result<(), KvError> {
-    let obsolete = state.stops.own.iter().filter(|(id, _)| {
-        let drone = state.mirror.drones.get(*id).map(|stored| &stored.record);
-        drone.is_some_and(|drone| state.stops.of(drone).is_own_key_obsolete(drone))
+/// Gives its key to each stop that stands only in a record, which its drone may be able to write.
+async fn add_missing_keys(state: &mut State) -> Result<(), KvError> {
+    let valid = state.mirror.drones.iter().map(|(id, stored)| (id, stored.record.marks()));
+    let invalid = state.mirror.invalid.iter().filter_map(|(id, drone)| Some((id, drone.fields()?.marks())));
+    let ids: Vec<String> = (valid.chain(invalid))
+        .filter(|(id, marks)| marks.own_stop().is_some() && !state.stops.own.contains_key(*id))
+        .map(|(id, _)| id.clone())
+        .filter(|id| kv_api::check_key(&keys::stop_key(id)).is_ok())
+        .collect();
+    if ids.is_empty() {
+        return Ok(());
+    }
+    // A resume may have deleted the key since the mirror got the record.
+    let records = state.batch(ids.iter().map(|id| op::get(keys::drone(id))).collect()).await?;
+    let keyless = ids.into_iter().zip(records).filter_map(|(id, record)| {
+        let record = record.into_got::<Map<String, Value>>().ok()??.value;
+        Some((id, Stop::value(&Stops::default().keyless_stop(&record)?, state.now())))
     });
-    let deletes = obsolete.map(|(id, stop)| op::delete_version(keys::stop_key(id), &Version(stop.version.clone())));
-    state.batch(deletes.collect()).await.map(drop)
+    let keyless: Vec<(String, Value)> = keyless.collect();
+    let creations = keyless.iter().map(|(id, value)| op::cas(keys::stop_key(id), None, value));
+    let results = state.batch(creations.collect::<Result<_, _>>()?).await?;
+    for ((id, value), result) in keyless.into_iter().zip(results) {
+        match result.into_swap() {
+            Ok(Swap::Done(version)) => drop(state.stops.own.insert(id, Stop::of_drone(&value, version.0))),
+            // Another program has written it.
+            Ok(_) => {}
+            Err(error) => state.note_failure("cannot store the key of the drone's stop", &id, &error),
+        }
+    }
+    Ok(())
 }
 
 /// Takes the orders that are not picked up from withheld drones, and sends these drones where they belong.

@@ -25,7 +25,6 @@ pub(crate) fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<
     let (change, why) = match drone.status {
         DroneStatus::Busy | DroneStatus::Lost => return None,
         _ if drone.keeps_parcel() => return None,
-        _ if drone.arrived_home().is_some() => (Change::ArriveHome, "it is at the charger"),
         _ if drone.recall.is_some() && drone.home().is_some() => return None,
         _ if drone.recall.is_some() => (send_home()?, "recalled"),
         DroneStatus::Idle if drone.battery <= rules.critical_battery_pct => (send_home()?, "critical battery"),

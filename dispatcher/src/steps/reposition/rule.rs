@@ -62,7 +62,7 @@ pub(crate) struct Trips {
 impl Trips {
     pub(crate) fn note<'a>(&mut self, fleet: impl Iterator<Item = &'a Drone>) {
         for drone in fleet {
-            if drone.is_withheld() {
+            if !drone.may_get_orders() {
                 // An operator has ended this trip, not the battery.
                 self.out.remove(&drone.id);
             } else if drone.is_sent_to_charge() || (drone.at_charge && drone.wait_at().is_none()) {
@@ -152,7 +152,7 @@ fn uncommitted<'a>(snapshot: &Snapshot<'a>, promised: &[Promise], rules: &Rules)
 fn is_movable(drone: &Drone, zones: &ZonesConfig) -> bool {
     drone.status == DroneStatus::Idle
         && (drone.self_reporting || drone.is_of_simulator())
-        && !drone.is_withheld()
+        && drone.may_get_orders()
         && !drone.stranded
         && !drone.condition().is_interrupted()
         && zones.no_fly.zone_of(drone.pos).is_none()

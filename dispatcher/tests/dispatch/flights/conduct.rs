@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::control::stops::Stops;
 use domain::delivery::{Delivery, REASON_DRONE_LOST};
 use domain::drone::{Drone, DroneStatus};
 use domain::mission::GoalAction;
@@ -85,15 +84,10 @@ impl Conduct {
     }
 }
 
-/// `drone` as a gateway sees it before it changes the record.
-pub(super) fn under_fleet_stop(drone: Drone, world: &World) -> Drone {
-    let marked = Stops::new(None, world.kv.fleet_stop().as_ref()).applied_to(&drone);
-    marked.unwrap_or(drone)
-}
-
 /// Whether an operator's latest request for `craft` is a stop. drone-sim learns of the fleet's stop only from the drone's record.
 pub(super) fn is_stopped(craft: &Craft, drone: &Drone, world: &World) -> bool {
-    let of_fleet = || (world.kv.fleet_stop().map(|stop| stop.mark)).filter(|_| craft.pilot != Pilot::Simulated);
+    let of_fleet =
+        || (world.kv.stop_keys(&craft.id).fleet.map(|stop| stop.mark)).filter(|_| craft.pilot != Pilot::Simulated);
     let stop = drone.out_of_service.clone().or_else(of_fleet);
     stop.is_some_and(|stop| drone.recall.is_none_or(|recall| recall.since < stop.since))
 }

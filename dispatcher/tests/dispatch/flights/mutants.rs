@@ -47,7 +47,7 @@ impl Mutant {
         now: f64,
     ) -> Decision {
         match self {
-            Self::IgnoresStop => rule.decide(&drone.marked(None), order, zones, now),
+            Self::IgnoresStop => rule.decide(&Drone { out_of_service: None, ..drone.clone() }, order, zones, now),
             Self::IgnoresNotice => rule.cruising(1e-9).decide(drone, order, zones, now),
             _ => rule.decide(drone, order, zones, now),
         }

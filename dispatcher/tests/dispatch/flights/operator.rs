@@ -8,7 +8,6 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::conduct::under_fleet_stop;
 use super::simulation::Simulation;
 use crate::support::World;
 
@@ -45,15 +44,16 @@ pub(super) fn act(sim: &Simulation, random: &mut StdRng) {
 }
 
 pub(super) fn stop(world: &World, drone: &Drone) {
-    let mark = OutOfService::renewed(drone.out_of_service.as_ref(), None, false, world.now());
-    world.kv.set_drone(drone.marked(Some(mark.after(drone.recall, world.now()))));
+    let stopped = drone.taken_out(None, world.now());
+    world.kv.set(&keys::stop_key(&drone.id), &stopped.out_of_service);
+    world.kv.set_drone(stopped);
 }
 
 /// Puts the fleet and each drone back into service.
 pub(super) fn resume(world: &World) {
     world.kv.delete(keys::FLEET_OUT_OF_SERVICE);
     for drone in world.fleet().iter().filter(|drone| drone.is_out_by_itself()) {
-        world.kv.set_drone(drone.marked(None));
+        world.resume(&drone.id);
     }
 }
 
@@ -61,7 +61,7 @@ fn recall(sim: &Simulation, drone: &Drone, random: &mut StdRng) {
     let (world, zones) = (&sim.world, &sim.in_force);
     let charger = zones.charge_point(random.random_range(0..zones.charge_points().len())).unwrap();
     if drone.status != DroneStatus::Lost && world.rules.energy.may_send(drone, charger, zones) {
-        let recalled = under_fleet_stop(drone.clone(), world).recalled(Some(charger), world.now());
+        let recalled = world.recalled(drone.clone(), Some(charger));
         world.kv.set_drone(recalled.sent_home(charger).unwrap_or(recalled));
     }
 }
@@ -75,7 +75,7 @@ fn end_order(world: &World, drone: &Drone) {
     let Ok(ended) = ended else { return };
     world.kv.set(&keys::delivery(&order.id), &ended);
     world.kv.delete(&keys::open(&order.id));
-    if let Ok(idle) = under_fleet_stop(drone.clone(), world).relieved(&order.id, &world.zones, now) {
+    if let Ok(idle) = world.with_stops(drone.clone()).relieved(&order.id, &world.zones, now) {
         world.kv.set_drone(idle);
     }
 }

@@ -257,7 +257,7 @@ async fn a_recall_does_not_lose_a_drone_that_is_switched_off() {
     operator::stop(&sim.world, &sim.record());
     sim.step().await.unwrap();
     sim.crafts[0].silent_until = f64::INFINITY;
-    let recalled = sim.record().recalled(Some(other_charger), sim.world.now());
+    let recalled = sim.world.recalled(sim.record(), Some(other_charger));
     sim.world.kv.set_drone(recalled.sent_home(other_charger).unwrap());
     let lost_sec = sim.world.rules.drone_lost_sec;
     sim.always(2.0 * lost_sec, |sim| {

@@ -17,7 +17,6 @@ use drone_sim::motion::{Flight, Model};
 use drone_sim::schedule::Schedule;
 
 use super::breach::{Breach, Violation};
-use super::conduct::under_fleet_stop;
 use super::craft::{Craft, Link, Pilot, Response};
 use super::judge::Judge;
 use super::mutants::Mutant;
@@ -195,7 +194,7 @@ impl Simulation {
         basis.drone.battery = self.mutant.map_or(craft.battery, |mutant| mutant.battery(craft));
         let is_real = craft.pilot != Pilot::Simulated;
         if is_real && craft.is_landed {
-            basis.drone = under_fleet_stop(basis.drone, &self.world);
+            basis.drone = self.world.with_stops(basis.drone);
         }
         if self.mutant == Some(Mutant::IgnoresFaults) {
             basis.drone = basis.drone.with_faults(&Faults::default());
@@ -321,7 +320,7 @@ impl Simulation {
         let (_, km) = self.in_force.nearest_charge(craft.pos).unwrap();
         let route = std::iter::once(&craft.pos).chain(&craft.response.waypoints);
         let route: Vec<_> = route.map(|at| format!("{:.5},{:.5}", at.lat, at.lon)).collect();
-        let marks = [(drone.stranded, " stranded"), (drone.is_withheld(), " withheld"), (drone.top_up, " top-up")];
+        let marks = [(drone.stranded, " stranded"), (!drone.may_get_orders(), " withheld"), (drone.top_up, " top-up")];
         let marks: String = marks.iter().filter_map(|(is_set, mark)| is_set.then_some(*mark)).collect();
         self.trace(format_args!(
             "{} {}{marks} {:.1}%, charger {km:.2} km: {:?} {} {} {}",
@@ -374,8 +373,7 @@ fn lenient_fields(drone: &Drone) -> impl Iterator<Item = (&'static str, &serde_j
         ("parked_at", drone.parked_at.json()),
         ("parked_battery", drone.parked_battery.json()),
         ("report_sec", drone.report_sec.json()),
-        ("seen_fleet_stop", drone.seen_fleet_stop.json()),
-        ("seen_stop", drone.seen_stop.json()),
+        ("resuming", drone.resuming.json()),
         ("trouble", drone.trouble.json()),
         ("wait_at", drone.wait_at.json()),
     ];

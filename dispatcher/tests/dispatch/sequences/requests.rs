@@ -6,6 +6,7 @@ use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
 use domain::keys;
 use domain::lenient::Lenient;
+use serde_json::json;
 
 use super::{ORDER, Verdict, dispatch, explore, forget_past, require};
 use crate::support::{NEAR_A, NEAR_B, World, rules};
@@ -24,6 +25,31 @@ enum Action {
     /// A dispatcher has recorded the pick-up.
     PickUp,
     Cancel,
+    /// A request, or a withdrawal for `None`, is sent and waits in a paused gateway.
+    Send(Option<&'static str>),
+    /// The gateway continues.
+    Deliver,
+    Backup,
+    /// The records go back to the backup, and the fleet is stopped.
+    Restore,
+    ResumeFleet,
+}
+
+/// A request or a withdrawal on its way.
+#[derive(Debug, Clone)]
+struct Late {
+    drone: Option<&'static str>,
+    /// The revision that its sender saw; `None` for any but the present one.
+    seen: Option<String>,
+    is_overtaken: bool,
+}
+
+#[derive(Debug, Clone)]
+struct System {
+    records: Records,
+    reference: Reference,
+    late: Option<Late>,
+    backup: Option<Box<(Records, Reference)>>,
 }
 
 /// Why a drone has the order.
@@ -70,6 +96,17 @@ impl Reference {
     fn judge_round(&mut self, system: &Records, assigns_automatically: bool) -> Verdict {
         let can_fly = |drone: &str| drone != TOO_SMALL && system.drone(drone).out_of_service.is_none();
         let holder = system.order.drone_id.as_deref();
+        if system.is_fleet_stopped {
+            let state = AssignmentRequest::of(&system.order).map(|request| request.state);
+            let may_wait =
+                self.named().is_some_and(|drone| drone != TOO_SMALL && !system.drone(drone).is_out_by_itself());
+            require(
+                !may_wait || state == Some(AssignmentState::Waiting),
+                "a request waits while the fleet is stopped",
+            )?;
+            (self.request, self.holder) = (self.request.map(|(drone, _)| drone).zip(state), None);
+            return require(holder.is_none(), "after a restore, no order has a drone until the fleet is resumed");
+        }
         if let Some(drone) = self.named() {
             let state = if can_fly(drone) { AssignmentState::Assigned } else { AssignmentState::Rejected };
             self.request = Some((drone, state));
@@ -94,6 +131,7 @@ impl Reference {
 struct Records {
     order: Delivery,
     drones: Vec<Drone>,
+    is_fleet_stopped: bool,
 }
 
 impl Records {
@@ -108,7 +146,12 @@ impl Records {
     async fn round(&mut self, world: &mut World) -> Verdict {
         for drone in &self.drones {
             world.kv.delete(&keys::drone(&drone.id));
+            world.kv.delete(&keys::stop_key(&drone.id));
             world.kv.set_drone(drone.clone());
+        }
+        world.kv.delete(keys::FLEET_OUT_OF_SERVICE);
+        if self.is_fleet_stopped {
+            world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({"since": world.now(), "restored": true}));
         }
         let (could_change, before) = (self.can_change(), self.order.clone());
         dispatch(world, &mut self.order).await;
@@ -121,7 +164,18 @@ impl Records {
     }
 }
 
-async fn step(world: &mut World, (records, reference): &mut (Records, Reference), action: Action) -> Verdict {
+/// The action that a late request becomes when it arrives; `None` if the gateway rejects it.
+fn deliver(late: &Late, order: &Delivery) -> Result<Option<Action>, &'static str> {
+    let is_seen = late.seen == Some(AssignmentRequest::revision_of(order).id);
+    require(is_seen != late.is_overtaken, "a late request applies exactly if no other has come first")?;
+    Ok(is_seen.then(|| late.drone.map_or(Action::Withdraw, Action::Request)))
+}
+
+async fn step(world: &mut World, system: &mut System, mut action: Action) -> Verdict {
+    let System { records, reference, late, backup } = system;
+    if let Some(arrived) = late.take_if(|_| matches!(action, Action::Deliver)) {
+        action = deliver(&arrived, &records.order)?.unwrap_or(action);
+    }
     let (now, order, request) = (world.now(), records.order.clone(), AssignmentRequest::of(&records.order));
     let changed = match action {
         Action::Request(drone) => AssignmentRequest::make(&order, drone, now).ok(),
@@ -130,7 +184,31 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
         Action::Cancel => order.cancel(now).ok(),
         Action::ToggleB => {
             let drone = records.drones.last_mut().unwrap();
-            *drone = if drone.is_withheld() { drone.marked(None) } else { drone.taken_out(None, now) };
+            if drone.is_out_by_itself() {
+                drone.out_of_service = None;
+            } else {
+                *drone = drone.taken_out(None, now);
+            }
+            None
+        }
+        Action::Send(drone) => {
+            *late = Some(Late { drone, seen: Some(AssignmentRequest::revision_of(&order).id), is_overtaken: false });
+            None
+        }
+        Action::Deliver => None,
+        Action::Backup => {
+            *backup = Some(Box::new((records.clone(), reference.clone())));
+            None
+        }
+        Action::Restore => {
+            if let Some(saved) = backup.take() {
+                (*records, *reference) = *saved;
+                (records.is_fleet_stopped, *late) = (true, None);
+            }
+            None
+        }
+        Action::ResumeFleet => {
+            records.is_fleet_stopped = false;
             None
         }
         Action::Round => {
@@ -147,6 +225,7 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
         let revision = |order| AssignmentRequest::of(order).map_or(0, |request| request.revision);
         let expected = revision(&order) + u32::from(is_change);
         require(changed.as_ref().is_none_or(|changed| revision(changed) == expected), "each change is a revision")?;
+        late.iter_mut().for_each(|late| late.is_overtaken |= is_change);
         match action {
             Action::Request(drone) if is_change => reference.request(drone),
             _ if is_change => reference.withdraw(),
@@ -155,16 +234,17 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
     }
     records.order = changed.unwrap_or_else(|| records.order.clone());
     forget_past(&mut records.order);
+    let revision = AssignmentRequest::revision_of(&records.order).id;
     if let Some(request) = records.order.assignment_request.get() {
         records.order.assignment_request = Lenient::new(AssignmentRequest { revision: 1, ..request.clone() });
+    }
+    if let Some(late) = late {
+        late.seen = (late.seen == Some(revision)).then(|| AssignmentRequest::revision_of(&records.order).id);
     }
     Ok(())
 }
 
-#[tokio::test]
-async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
-    use Action::{Cancel, PickUp, Request, Round, ToggleB, Withdraw};
-    let actions = [Request(A), Request(B), Request(TOO_SMALL), Withdraw, Round, ToggleB, PickUp, Cancel];
+async fn explore_requests(actions: &[Action]) {
     for assigns_automatically in [false, true] {
         let mut rules = rules();
         // A swap would be the policy's own choice, which the reference does not know.
@@ -172,9 +252,27 @@ async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
         let mut world = World::under(Policy::Optimal, 3, rules);
         world.auto_assigns = assigns_automatically;
         world.order(NEAR_A, NEAR_B, 5.0);
-        let records = Records { order: world.delivery(ORDER), drones: world.fleet() };
-        let starts = vec![(records, Reference::default())];
-        let states = explore(starts, &actions, async |system, action| step(&mut world, system, action).await).await;
+        let records = Records { order: world.delivery(ORDER), drones: world.fleet(), is_fleet_stopped: false };
+        let starts = vec![System { records, reference: Reference::default(), late: None, backup: None }];
+        let states = explore(starts, actions, async |system, action| step(&mut world, system, action).await).await;
         assert!(states > 100, "{states} states");
     }
+}
+
+#[tokio::test]
+async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
+    use Action::{Cancel, PickUp, Request, Round, ToggleB, Withdraw};
+    explore_requests(&[Request(A), Request(B), Request(TOO_SMALL), Withdraw, Round, ToggleB, PickUp, Cancel]).await;
+}
+
+#[tokio::test]
+async fn a_late_request_undoes_no_later_one() {
+    use Action::{Deliver, Request, Round, Send, Withdraw};
+    explore_requests(&[Request(A), Request(B), Withdraw, Send(Some(A)), Send(None), Deliver, Round]).await;
+}
+
+#[tokio::test]
+async fn a_restored_request_waits_until_the_fleet_is_resumed() {
+    use Action::{Backup, Request, Restore, ResumeFleet, Round, Withdraw};
+    explore_requests(&[Request(A), Withdraw, Backup, Restore, ResumeFleet, Round]).await;
 }

@@ -1,5 +1,7 @@
 //! What docs/fleet/fleet.md promises about stops and recalls. It knows the order of the operator's requests, and no time or version.
 
+use domain::mission::GoalAction;
+
 use super::craft::{Craft, LOW_BATTERY, Pilot};
 use super::{Verdict, require};
 
@@ -25,6 +27,21 @@ pub(super) struct Reference {
     pub(super) has_unmarked_stop: bool,
     /// Whether the dispatcher has had a round since the last change.
     pub(super) is_dispatched: bool,
+    /// A restore has stopped the fleet.
+    pub(super) is_restored: bool,
+    /// What operators have done since the late request was sent.
+    pub(super) since_sent: Vec<Request>,
+}
+
+/// What an operator asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Request {
+    Stop,
+    Resume,
+    StopFleet,
+    ResumeFleet,
+    Recall,
+    CancelRecall,
 }
 
 /// What is around a drone when it gets a goal.
@@ -49,9 +66,28 @@ impl Reference {
         }
     }
 
+    /// Judges whether the gateway may carry out a request that arrives late.
+    pub(super) fn judge_late(&self, request: Request, is_carried_out: bool) -> Verdict {
+        let came = |later| self.since_sent.contains(&later);
+        let (has_new_stop, has_new_fleet_stop) =
+            (self.is_stopped && came(Request::Stop), self.is_fleet_stopped && came(Request::StopFleet));
+        let undoes_later = match request {
+            Request::Resume => has_new_stop,
+            Request::ResumeFleet => has_new_fleet_stop,
+            Request::Recall => has_new_stop || has_new_fleet_stop || came(Request::CancelRecall),
+            Request::CancelRecall => came(Request::Recall),
+            Request::Stop | Request::StopFleet => false,
+        };
+        require(!(is_carried_out && undoes_later), "a request lifts only the stop that its sender saw")?;
+        require(is_carried_out || !self.since_sent.is_empty(), "a request that nothing has overtaken is carried out")
+    }
+
     /// Judges a goal that has a route, or has none.
-    pub(super) fn judge(&self, craft: &Craft, flies: bool, now: &Circumstances) -> Verdict {
+    pub(super) fn judge(&self, craft: &Craft, action: GoalAction, flies: bool, now: &Circumstances) -> Verdict {
         let is_held = self.is_out_of_service() && self.recall != Recall::Latest;
+        let awaits_check = is_held && self.is_restored;
+        let flies_order = flies && matches!(action, GoalAction::PickUp | GoalAction::Deliver);
+        require(!(awaits_check && flies_order), "after a restore, no drone flies an order")?;
         if craft.is_landed && is_held {
             let cannot_know = craft.pilot == Pilot::Simulated && self.has_unmarked_stop;
             return require(!flies || cannot_know, "only a recall after the stop makes it take off");
@@ -65,13 +101,13 @@ impl Reference {
             require(!(may_start && self.recall == Recall::Latest), "a later recall starts it")?;
             return require(!(may_start && now.has_parcel), "a drone in service delivers its parcel");
         }
-        require(!now.has_parcel, "a drone in the air delivers its parcel")?;
+        require(!now.has_parcel || self.is_restored, "a drone in the air delivers its parcel")?;
         // A simulated drone without a task is on the ground at once.
         if craft.pilot != Pilot::Simulated {
             require(!now.is_in_zone, "a drone in the air leaves a zone")?;
             require(!is_low, "a drone that hovers with a low battery lands at a charger")?;
         }
-        let is_due = self.must_reach_charger && self.is_dispatched;
+        let is_due = self.must_reach_charger && self.is_dispatched && !self.is_restored;
         require(
             !is_due || craft.pilot == Pilot::Simulated && self.recall != Recall::None,
             "a drone that a stop leaves without a task flies to a charger",

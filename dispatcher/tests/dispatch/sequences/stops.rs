@@ -6,27 +6,26 @@ use std::sync::Arc;
 
 use dispatcher::policy::Policy;
 use dispatcher::silence::Silence;
-use domain::control::OutOfService;
 use domain::control::requests::Ending;
-use domain::control::stops::{Permission, Stop, Stops};
+use domain::control::stops::{Lift, Stop, StopKeys, Stops};
+use domain::control::{Marked as _, OutOfService, Permission};
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
 use domain::keys;
-use domain::lenient::Lenient;
 use domain::mission::{Goal, GoalAction};
 use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
 use serde_json::{Map, Value, json};
 
 use super::craft::{CHARGER, Craft, DESTINATION, FIELD, LOW_BATTERY, ORIGIN, Pilot, ZONE};
-use super::stop_reference::{Circumstances, Recall, Reference};
+use super::stop_reference::{Circumstances, Recall, Reference, Request};
 use super::{ORDER, Verdict, dispatch, explore, forget_past, require};
 use crate::support::{World, rules};
 
 const ID: &str = "drone-1";
 
-/// After each step, a key has this version. A record has seen that one, or [`EARLIER`].
+/// After each step, a key has this version. A recall or a late request has seen that one, or [`EARLIER`].
 const CURRENT: u64 = 1;
 const EARLIER: u64 = 0;
 /// The version of a key that the present step has written.
@@ -34,12 +33,11 @@ const NEW: u64 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Action {
-    Stop,
-    Resume,
-    StopFleet,
-    ResumeFleet,
-    Recall,
-    CancelRecall,
+    Now(Request),
+    /// The request is sent, and waits in a paused gateway.
+    Send(Request),
+    /// The gateway continues.
+    Deliver,
     Remove,
     Silence,
     Report,
@@ -52,19 +50,47 @@ enum Action {
     Round,
     /// A stop that gets 202, or whose gateway crashes after writing the key.
     StopWithoutMark,
-    StopByOldGateway,
-    ResumeByOldGateway,
+    /// A stop whose key cannot be written.
+    StopWithoutKey,
+    /// A resume whose gateway crashes after so many steps.
+    ResumeUpTo(u8),
+    /// The drone removes the stop from its record, or writes a recall into it.
+    ClearMark,
+    ForgeRecall,
+    /// The KV takes no more keys, or does again.
+    Full,
+    Backup,
+    Restore,
+}
+
+/// A rule that is left out, so that the reference must object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Flaw {
+    /// A drone's stop is only a mark in its record, and the fleet's overrides no recall.
+    MarksOnly,
+    IgnoresRevision,
+    RestoreDoesNotStop,
+    NoRoomForStops,
+}
+
+/// A request, and what its sender saw.
+#[derive(Debug, Clone)]
+struct Late {
+    request: Request,
+    keys: StopKeys,
+    marks: Map<String, Value>,
 }
 
 #[derive(Debug, Clone)]
 struct System {
     /// By how much the clock of the gateway that recalls is ahead, and that of the gateway that stops is behind. Seconds.
     skew_sec: f64,
-    /// Whether the gateways follow the rules of 0.1.2.
-    is_old: bool,
+    flaw: Option<Flaw>,
+    is_full: bool,
+    late: Option<Late>,
+    backup: Option<Box<Self>>,
     record: Option<Drone>,
-    own_key: Option<Stop>,
-    fleet_key: Option<Stop>,
+    keys: StopKeys,
     order: Delivery,
     has_zone: bool,
     craft: Craft,
@@ -89,21 +115,31 @@ fn fields(drone: &Drone) -> Map<String, Value> {
 
 impl System {
     const fn stops(&self) -> Stops<'_> {
-        Stops::new(self.own_key.as_ref(), self.fleet_key.as_ref())
+        self.keys.stops()
+    }
+
+    fn fields(&self) -> Map<String, Value> {
+        self.record.as_ref().map(fields).unwrap_or_default()
     }
 
     fn own_mark(&self) -> Option<OutOfService> {
-        self.stops().own_mark(&self.record.as_ref().map(fields).unwrap_or_default())
+        self.stops().own_stop(&self.fields())
     }
 
     /// The record with the stops that are in force.
     fn marked(&self) -> Option<Drone> {
-        let drone = self.record.as_ref()?;
-        if self.is_old {
-            let stop = self.fleet_key.as_ref().map(|key| &key.mark);
-            return Some(if drone.follows_fleet(stop) { drone.clone() } else { drone.marked(stop.cloned()) });
+        let mut drone = self.record.clone()?;
+        if !(self.flaw == Some(Flaw::MarksOnly) && drone.is_out_by_itself()) {
+            self.stops().apply(&mut drone);
         }
-        Some(self.stops().applied_to(drone).unwrap_or_else(|| drone.clone()))
+        Some(drone)
+    }
+
+    /// The key with this value, unless the KV has no room for it.
+    fn stored(&self, key: &str, mark: &OutOfService) -> Option<Value> {
+        let value = json!(mark);
+        let is_reserved = kv_api::reserved::is_reserved_record(key, value.to_string().len());
+        (!self.is_full || (is_reserved && self.flaw != Some(Flaw::NoRoomForStops))).then_some(value)
     }
 
     fn edit(&mut self, edit: impl FnOnce(Stops<'_>, &mut Map<String, Value>)) {
@@ -123,17 +159,17 @@ impl System {
         !self.craft.is_landed && self.record.as_ref().is_some_and(has_said_so)
     }
 
-    fn stop(&mut self, action: Action, world: &World, zones: &ZonesConfig, now: f64) {
-        let mark = OutOfService::renewed(self.own_mark().as_ref(), None, false, now);
-        if action == Action::StopByOldGateway {
-            let Some(drone) = &mut self.record else { return };
-            drone.out_of_service = Some(mark.clone().after(drone.recall, now));
-        } else if self.record.is_some() || self.own_key.is_some() {
-            self.own_key = Some(Stop::of_drone(&json!(mark), NEW.to_string()));
-        } else {
+    fn stop(&mut self, action: Action, world: &World, zones: &ZonesConfig) {
+        let mark = OutOfService::renewed(self.own_mark().as_ref(), None, false, world.now() - self.skew_sec);
+        let value = self.stored(&keys::stop_key(ID), &mark);
+        let value = value.filter(|_| action != Action::StopWithoutKey && self.flaw != Some(Flaw::MarksOnly));
+        if self.record.is_none() && (self.keys.own.is_none() || value.is_none()) {
             return;
         }
-        if action == Action::Stop {
+        if let Some(value) = value {
+            self.keys.own = Some(Stop::of_drone(&value, NEW.to_string()));
+        }
+        if action != Action::StopWithoutMark {
             self.edit(|stops, fields| stops.stop(fields, &mark));
             self.call_off_flight(world, zones);
         }
@@ -142,17 +178,111 @@ impl System {
         self.reference.note_stop();
     }
 
-    fn stop_fleet(&mut self, world: &World, zones: &ZonesConfig, now: f64) {
-        let mark = OutOfService::renewed(self.fleet_key.as_ref().map(|key| &key.mark), None, true, now);
-        self.fleet_key = Some(Stop::of_fleet(json!(mark), NEW.to_string()));
-        let is_recalled = |drone: &Drone| Stops::default().permission(drone) == Permission::TakeOff;
-        if !self.is_old && self.record.as_ref().is_some_and(is_recalled) {
-            self.edit(|stops, fields| stops.apply_to_fields(fields));
+    fn stop_fleet(&mut self, world: &World, zones: &ZonesConfig) -> Verdict {
+        let earlier = self.keys.fleet.as_ref().map(|key| &key.mark);
+        let mark = OutOfService::renewed(earlier, None, true, world.now() - self.skew_sec);
+        let value = self.stored(keys::FLEET_OUT_OF_SERVICE, &mark).ok_or("a full KV keeps room for stops")?;
+        self.keys.fleet = Some(Stop::of_fleet(&value, NEW.to_string()));
+        if self.record.as_ref().is_some_and(|drone| drone.permission() == Permission::TakeOff) {
+            self.record = self.marked();
             self.call_off_flight(world, zones);
         }
         // A drone that is stopped or recalled needs no round of the dispatcher to learn of it.
         self.reference.has_unmarked_stop |= self.reference.may_get_order();
         self.reference.is_fleet_stopped = true;
+        self.reference.note_stop();
+        Ok(())
+    }
+
+    /// The first `steps` of the three of a resume.
+    fn resume(&mut self, steps: u8) {
+        let had_key = self.keys.own.is_some();
+        self.edit(|stops, fields| stops.resume(fields));
+        if steps >= 2 || !had_key {
+            (self.keys.own, self.reference.is_stopped) = (None, false);
+        }
+        if steps >= 3 {
+            self.record = self.marked();
+        }
+    }
+
+    /// Does what a gateway does for `request`.
+    fn carry_out(&mut self, request: Request, world: &World, zones: &ZonesConfig) -> Verdict {
+        match request {
+            Request::Stop => self.stop(Action::Now(request), world, zones),
+            Request::Resume => self.resume(3),
+            Request::StopFleet => self.stop_fleet(world, zones)?,
+            Request::ResumeFleet => {
+                (self.keys.fleet, self.reference.is_fleet_stopped, self.reference.is_restored) = (None, false, false)
+            }
+            Request::Recall if !self.recall(world, zones) => return Ok(()),
+            Request::Recall => {}
+            Request::CancelRecall if self.record.is_none() => return Ok(()),
+            Request::CancelRecall => {
+                self.keys.lift = Some(Lift { version: NEW.to_string(), ..Lift::default() });
+                self.record = self.marked().map(|drone| drone.recall_cancelled());
+                self.reference.recall = Recall::None;
+            }
+        }
+        let since_sent = &mut self.reference.since_sent;
+        if self.late.is_some() && !since_sent.contains(&request) {
+            since_sent.push(request);
+            since_sent.sort();
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, request: Request) {
+        let mut marks = Map::new();
+        marks.set_marks(self.fields().marks());
+        marks.remove("recall");
+        (self.late, self.reference.since_sent) = (Some(Late { request, keys: self.keys.clone(), marks }), Vec::new());
+    }
+
+    fn deliver(&mut self, world: &World, zones: &ZonesConfig) -> Verdict {
+        let Some(Late { request, keys, marks }) = self.late.take() else {
+            return Ok(());
+        };
+        let revision = |stops: Stops<'_>, fields| match request {
+            Request::ResumeFleet => Stops { fleet: stops.fleet, ..Stops::default() }.revision(&Map::new()).id,
+            _ => stops.revision(&fields).id,
+        };
+        let is_seen = revision(keys.stops(), marks) == revision(self.stops(), self.fields());
+        let is_carried_out = is_seen || self.flaw == Some(Flaw::IgnoresRevision);
+        self.reference.judge_late(request, is_carried_out)?;
+        self.reference.since_sent.clear();
+        if is_carried_out { self.carry_out(request, world, zones) } else { Ok(()) }
+    }
+
+    /// The drone's own program changes its record. Nothing can protect a stop that has no key yet.
+    fn forge(&mut self, action: Action, now: f64) {
+        let is_protected = self.stops().keyless_stop(&self.fields()).is_none() && self.reference.is_out_of_service();
+        let may_forge = is_protected && self.craft.pilot != Pilot::Simulated && self.reference.recall != Recall::Latest;
+        let Some(drone) = self.record.as_mut().filter(|_| may_forge) else {
+            return;
+        };
+        if action == Action::ClearMark {
+            drone.out_of_service = None;
+        } else {
+            let recalled = drone.recalled(None, now + 1_000.0);
+            *drone = recalled.sent_home(CHARGER).unwrap_or(recalled);
+        }
+    }
+
+    /// The KV goes back to the backup, and the aircraft stays where it is. A demo is not stopped, so it takes no part.
+    fn restore(&mut self, now: f64) {
+        let Some(saved) = self.backup.take().filter(|_| self.craft.pilot != Pilot::Simulated) else {
+            return;
+        };
+        *self = Self { craft: self.craft.clone(), has_zone: self.has_zone, late: None, ..*saved };
+        self.keys.own.iter_mut().for_each(|own| own.version = NEW.to_string());
+        if self.flaw != Some(Flaw::RestoreDoesNotStop) {
+            let mark = OutOfService { since: now, reason: None, fleet: true, restored: true };
+            self.keys.fleet = Some(Stop::of_fleet(&json!(mark), NEW.to_string()));
+            self.record = self.marked();
+        }
+        (self.reference.is_fleet_stopped, self.reference.is_restored) = (true, true);
+        (self.reference.is_dispatched, self.reference.must_reach_charger) = (false, false);
         self.reference.note_stop();
     }
 
@@ -161,15 +291,23 @@ impl System {
         self.record = self.record.take().map(held);
     }
 
-    fn recall(&mut self, world: &World, zones: &ZonesConfig) {
+    /// Returns whether the gateway accepts it.
+    fn recall(&mut self, world: &World, zones: &ZonesConfig) -> bool {
         let may_go =
             |drone: &Drone| drone.status != DroneStatus::Lost && world.rules.energy.may_send(drone, CHARGER, zones);
-        if let Some(drone) = self.marked().filter(may_go) {
-            let recalled = drone.recalled(None, world.now() + self.skew_sec);
-            let sent = recalled.sent_home(CHARGER).ok().filter(|_| !drone.keeps_parcel());
-            self.record = Some(sent.unwrap_or(recalled));
-            self.reference.recall = Recall::Latest;
+        let Some(drone) = self.record.as_ref().filter(|drone| may_go(drone)) else {
+            return false;
+        };
+        let now = world.now() + self.skew_sec;
+        if let Some(stop) = self.stops().stop_to_rewrite(drone, now).filter(|_| self.flaw != Some(Flaw::MarksOnly)) {
+            self.keys.own = Some(Stop::of_drone(&json!(stop), NEW.to_string()));
         }
+        self.keys.lift = Some(Lift { version: NEW.to_string(), ..self.stops().lifted(world.now()) });
+        let recalled = self.marked().unwrap().recalled(None, now);
+        let sent = recalled.sent_home(CHARGER).ok().filter(|_| !recalled.keeps_parcel()).unwrap_or(recalled);
+        self.record = Some(sent.arrived_home().unwrap_or(sent));
+        self.reference.recall = Recall::Latest;
+        true
     }
 
     fn remove(&mut self) {
@@ -177,11 +315,11 @@ impl System {
         if self.record.as_ref().is_none_or(has_open_order) {
             return;
         }
-        self.own_key = match self.own_mark().filter(|_| !self.is_old) {
-            Some(mark) if self.own_key.as_ref().is_some_and(|key| key.mark == mark) => self.own_key.take(),
-            mark => mark.map(|mark| Stop::of_drone(&json!(mark), NEW.to_string())),
-        };
-        (self.record, self.reference.recall, self.reference.must_reach_charger) = (None, Recall::None, false);
+        if let Some(mark) = self.stops().keyless_stop(&self.fields()).filter(|_| self.flaw != Some(Flaw::MarksOnly)) {
+            self.keys.own = Some(Stop::of_drone(&json!(mark), NEW.to_string()));
+        }
+        (self.record, self.keys.lift) = (None, None);
+        (self.reference.recall, self.reference.must_reach_charger) = (Recall::None, false);
     }
 
     /// The drone is off for a minute, while another one reports.
@@ -239,7 +377,7 @@ impl System {
         } else if is_new {
             // drone-sim registers a drone with its own stop, and leaves the fleet's to the dispatcher.
             let drone = self.record.take().unwrap();
-            self.record = Stops::new(self.own_key.as_ref(), None).applied_to(&drone).or(Some(drone));
+            self.record = Stops { own: self.keys.own.as_ref(), ..Stops::default() }.applied_to(&drone).or(Some(drone));
             self.reference.has_unmarked_stop |= self.reference.is_fleet_stopped;
         }
         let drone = self.record.take().unwrap();
@@ -259,7 +397,7 @@ impl System {
             is_lost: before.status == DroneStatus::Lost,
         };
         self.record = Some(drone.clone());
-        self.reference.judge(&self.craft, to.is_some(), &circumstances)?;
+        self.reference.judge(&self.craft, action, to.is_some(), &circumstances)?;
         self.craft.follow(action, to);
         if !is_real {
             self.record = Some(self.reported(&drone, zones));
@@ -277,7 +415,8 @@ impl System {
             && !self.order.is_on_board()
             && self.is_known_to_fly()
             && self.record.as_ref().is_some_and(|drone| drone.current_delivery.is_some());
-        (self.record, self.own_key, self.order) = runner.round(self).await;
+        (self.record, self.keys.own, self.order) = runner.round(self).await;
+        require(self.stops().keyless_stop(&self.fields()).is_none(), "a stop in the record alone gets its key")?;
         let reference = &mut self.reference;
         reference.must_reach_charger |= is_fetching && reference.is_out_of_service();
         (reference.has_unmarked_stop, reference.has_lost_order) = (false, false);
@@ -289,16 +428,25 @@ impl System {
 
     /// Renames the versions, of which only equality matters.
     fn reset_versions(&mut self) {
-        let (own, fleet) = self.record.as_mut().map(|drone| (&mut drone.seen_stop, &mut drone.seen_fleet_stop)).unzip();
-        for (key, seen) in [(&mut self.own_key, own), (&mut self.fleet_key, fleet)] {
-            if let Some(seen) = seen.filter(|seen| !seen.is_absent()) {
-                let is_current = key.as_ref().is_some_and(|key| seen.get() == Some(&key.version));
-                *seen = Lenient::new(if is_current { CURRENT } else { EARLIER }.to_string());
+        let StopKeys { own, fleet, lift } = self.keys.clone();
+        let present = [own.map(|own| own.version), fleet.map(|fleet| fleet.version), lift.map(|lift| lift.version)];
+        let rename = |seen: Option<&mut String>, key: usize| {
+            if let Some(seen) = seen {
+                *seen = if present[key].as_ref() == Some(seen) { CURRENT } else { EARLIER }.to_string();
             }
-            if let Some(key) = key {
-                key.version = CURRENT.to_string();
+        };
+        for keys in [Some(&mut self.keys), self.late.as_mut().map(|late| &mut late.keys)].into_iter().flatten() {
+            rename(keys.own.as_mut().map(|own| &mut own.version), 0);
+            rename(keys.fleet.as_mut().map(|fleet| &mut fleet.version), 1);
+            if let Some(lift) = &mut keys.lift {
+                rename(lift.stop.as_mut(), 0);
+                rename(lift.fleet_stop.as_mut(), 1);
+                rename(Some(&mut lift.version), 2);
             }
         }
+        // Only a late request could tell a key that lifts nothing from none.
+        let current = Some(CURRENT.to_string());
+        self.keys.lift.take_if(|lift| self.late.is_none() && lift.stop != current && lift.fleet_stop != current);
     }
 }
 
@@ -333,8 +481,8 @@ impl Runner {
     }
 
     async fn round(&mut self, system: &System) -> AfterRound {
-        let System { record, own_key, fleet_key, order, has_zone, .. } = system;
-        let entry = match self.rounds.entry(format!("{:?}", (record, own_key, fleet_key, order, has_zone))) {
+        let System { record, keys: stop_keys, order, has_zone, .. } = system;
+        let entry = match self.rounds.entry(format!("{:?}", (record, stop_keys, order, has_zone))) {
             Entry::Occupied(known) => return known.get().clone(),
             Entry::Vacant(entry) => entry,
         };
@@ -344,16 +492,21 @@ impl Runner {
             Some(drone) => kv.set_drone(drone.clone()),
             None => kv.delete(&keys::drone(ID)),
         }
-        let names = [keys::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
-        for (name, key) in names.iter().zip([own_key, fleet_key]) {
-            match key {
-                Some(stop) => kv.set_at_version(name, &stop.mark, CURRENT),
+        let StopKeys { own, fleet, lift } = stop_keys;
+        let mark = |stop: &Option<Stop>| stop.as_ref().map(|stop| json!(stop.mark));
+        let names = [keys::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned(), keys::recall_key(ID)];
+        for (name, value) in names.iter().zip([mark(own), mark(fleet), lift.as_ref().map(|lift| json!(lift))]) {
+            match value {
+                Some(value) => kv.set_at_version(name, &value, CURRENT),
                 None => kv.delete(name),
             }
         }
         let mut order = order.clone();
         dispatch(&mut self.world, &mut order).await;
-        let own_key = own_key.clone().filter(|_| kv.value(&names[0]).is_some());
+        let own_key = kv
+            .stop_keys(ID)
+            .own
+            .map(|stored| own.clone().unwrap_or(Stop::of_drone(&json!(stored.mark), NEW.to_string())));
         entry.insert((record.as_ref().map(|_| kv.drone(ID)), own_key, order)).clone()
     }
 
@@ -370,10 +523,12 @@ impl Runner {
                 let idle = Drone::new(1, zones).moved(pos, 90.0, pos == CHARGER);
                 let mut system = System {
                     skew_sec,
-                    is_old: false,
+                    flaw: None,
+                    is_full: false,
+                    late: None,
+                    backup: None,
                     record: None,
-                    own_key: None,
-                    fleet_key: None,
+                    keys: StopKeys::default(),
                     order: order.clone(),
                     has_zone: false,
                     craft: Craft::new(pilot, pos, is_landed),
@@ -397,28 +552,17 @@ impl Runner {
 
     async fn step(&mut self, system: &mut System, action: Action) -> Verdict {
         let (world, zones) = (&self.world, &self.cities[usize::from(system.has_zone)]);
-        let stop_time = world.now() - system.skew_sec;
         let was_dispatched = std::mem::replace(&mut system.reference.is_dispatched, action == Action::Round);
         match action {
-            Action::Stop | Action::StopWithoutMark | Action::StopByOldGateway => {
-                system.stop(action, world, zones, stop_time)
-            }
-            Action::Resume => {
-                system.edit(|stops, fields| stops.resume(fields));
-                (system.own_key, system.reference.is_stopped) = (None, false);
-            }
-            Action::ResumeByOldGateway => {
-                if let Some(drone) = &mut system.record {
-                    (drone.out_of_service, system.reference.is_stopped) = (None, false);
-                }
-            }
-            Action::StopFleet => system.stop_fleet(world, zones, stop_time),
-            Action::ResumeFleet => (system.fleet_key, system.reference.is_fleet_stopped) = (None, false),
-            Action::Recall => system.recall(world, zones),
-            Action::CancelRecall => {
-                system.record = system.marked().map(|drone| drone.recall_cancelled());
-                system.reference.recall = Recall::None;
-            }
+            Action::Now(request) => system.carry_out(request, world, zones)?,
+            Action::Send(request) => system.send(request),
+            Action::Deliver => system.deliver(world, zones)?,
+            Action::StopWithoutMark | Action::StopWithoutKey => system.stop(action, world, zones),
+            Action::ResumeUpTo(steps) => system.resume(steps),
+            Action::ClearMark | Action::ForgeRecall => system.forge(action, world.now()),
+            Action::Full => system.is_full ^= true,
+            Action::Backup => system.backup = Some(Box::new(System { backup: None, ..system.clone() })),
+            Action::Restore => system.restore(world.now()),
             Action::Remove => system.remove(),
             Action::Silence => system.fall_silent(world),
             Action::Report => {
@@ -459,65 +603,104 @@ async fn explore_stops(actions: &[Action], skews_sec: &[f64]) -> usize {
     explore(runner.starts(skews_sec), actions, async |system, action| runner.step(system, action).await).await
 }
 
-const ALL: [Action; 14] = [
-    Action::Stop,
-    Action::Resume,
-    Action::StopFleet,
-    Action::ResumeFleet,
-    Action::Recall,
-    Action::CancelRecall,
-    Action::Remove,
-    Action::Silence,
-    Action::Report,
-    Action::Arrive,
-    Action::LowBattery,
-    Action::EndOrder,
-    Action::Zone,
-    Action::Round,
-];
+const STOP: Action = Action::Now(Request::Stop);
+const RESUME: Action = Action::Now(Request::Resume);
+const STOP_FLEET: Action = Action::Now(Request::StopFleet);
+const RESUME_FLEET: Action = Action::Now(Request::ResumeFleet);
+const RECALL: Action = Action::Now(Request::Recall);
+const CANCEL_RECALL: Action = Action::Now(Request::CancelRecall);
+const REQUESTS: [Action; 6] = [STOP, RESUME, STOP_FLEET, RESUME_FLEET, RECALL, CANCEL_RECALL];
 
 #[tokio::test]
 #[ignore = "long: all sequences of six actions"]
 async fn no_stopped_drone_takes_off_and_none_is_left_hovering() {
-    let states = explore_stops(&ALL, &[100.0]).await;
+    use Action::{Arrive, EndOrder, LowBattery, Remove, Report, Round, Silence, Zone};
+    let events = [Remove, Silence, Report, Arrive, LowBattery, EndOrder, Zone, Round];
+    let states = explore_stops(&[&REQUESTS[..], &events].concat(), &[100.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
 #[tokio::test]
 async fn the_later_request_decides_whatever_the_clocks_say() {
-    let states = explore_stops(&[&ALL[..6], &[Action::Report, Action::Round]].concat(), &[-100.0, 0.0]).await;
+    let states = explore_stops(&[&REQUESTS[..], &[Action::Report, Action::Round]].concat(), &[-100.0, 0.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
 #[tokio::test]
 async fn a_stop_holds_before_its_record_is_marked() {
-    use Action::{EndOrder, Recall, Remove, Report, Resume, Round, StopWithoutMark};
-    let states = explore_stops(&[StopWithoutMark, Resume, Recall, Remove, EndOrder, Report, Round], &[100.0]).await;
+    use Action::{EndOrder, Remove, Report, Round, StopWithoutMark};
+    let states = explore_stops(&[StopWithoutMark, RESUME, RECALL, Remove, EndOrder, Report, Round], &[100.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
 #[tokio::test]
-async fn stops_and_resumes_work_through_different_releases() {
-    use Action::{Recall, Remove, Report, Resume, ResumeByOldGateway, Round, Stop, StopByOldGateway};
-    let actions = [Stop, StopByOldGateway, Resume, ResumeByOldGateway, Recall, Remove, Report, Round];
+async fn a_late_request_lifts_only_the_stop_that_its_sender_saw() {
+    let mut runner = Runner::new();
+    for request in [Request::Resume, Request::ResumeFleet, Request::Recall, Request::CancelRecall] {
+        let actions = [&REQUESTS[..], &[Action::Send(request), Action::Deliver, Action::Report]].concat();
+        // What a request may lift does not depend on the flight, so one drone that could take off is enough.
+        let is_in_field = |system: &System| system.craft.is_landed && system.craft.is_at_field();
+        let starts = runner.starts(&[100.0]).into_iter().filter(is_in_field).take(2).collect();
+        let states = explore(starts, &actions, async |system, action| runner.step(system, action).await).await;
+        assert!(states > 500, "{states} states");
+    }
+}
+
+#[tokio::test]
+async fn after_a_restore_nothing_flies_until_an_operator_says_so() {
+    use Action::{Arrive, Backup, Report, Restore, Round};
+    let states = explore_stops(&[Backup, Restore, STOP, RECALL, RESUME_FLEET, Report, Arrive, Round], &[100.0]).await;
+    assert!(states > 1_000, "{states} states");
+}
+
+#[tokio::test]
+async fn a_stop_holds_while_the_kv_is_full_or_fails_half_way() {
+    use Action::{Full, Remove, Report, ResumeUpTo, Round, StopWithoutKey};
+    let actions = [Full, STOP, STOP_FLEET, StopWithoutKey, ResumeUpTo(1), ResumeUpTo(2), RECALL, Remove, Report, Round];
     let states = explore_stops(&actions, &[100.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
-async fn explore_old_rules(actions: &[Action]) {
+#[tokio::test]
+async fn only_an_operator_lifts_a_stop() {
+    use Action::{ClearMark, ForgeRecall, Report, Round, StopWithoutKey};
+    let states =
+        explore_stops(&[STOP, STOP_FLEET, StopWithoutKey, ClearMark, ForgeRecall, Report, Round], &[100.0]).await;
+    assert!(states > 1_000, "{states} states");
+}
+
+async fn explore_flaw(flaw: Flaw, actions: &[Action]) {
     let mut runner = Runner::new();
-    let starts = runner.starts(&[0.0]).into_iter().map(|system| System { is_old: true, ..system });
+    let starts = runner.starts(&[0.0]).into_iter().map(|system| System { flaw: Some(flaw), ..system });
     explore(starts.collect(), actions, async |system, action| runner.step(system, action).await).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "only a recall after the stop makes it take off")]
-async fn the_old_rules_let_an_earlier_recall_lift_the_fleets_stop() {
-    explore_old_rules(&[Action::StopByOldGateway, Action::Recall, Action::StopFleet, Action::Report]).await;
+async fn marks_alone_let_an_earlier_recall_lift_the_fleets_stop() {
+    explore_flaw(Flaw::MarksOnly, &[STOP, RECALL, STOP_FLEET, Action::Report]).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "a stop holds until an operator lifts it")]
-async fn the_old_rules_erase_a_stop_with_its_record() {
-    explore_old_rules(&[Action::StopByOldGateway, Action::Remove]).await;
+async fn marks_alone_erase_a_stop_with_its_record() {
+    explore_flaw(Flaw::MarksOnly, &[STOP, Action::Remove]).await;
+}
+
+#[tokio::test]
+#[should_panic(expected = "a request lifts only the stop that its sender saw")]
+async fn without_its_revision_a_late_resume_lifts_a_later_stop() {
+    explore_flaw(Flaw::IgnoresRevision, &[STOP_FLEET, Action::Send(Request::ResumeFleet), Action::Deliver]).await;
+}
+
+#[tokio::test]
+#[should_panic(expected = "after a restore, no drone flies an order")]
+async fn without_its_stop_a_restore_flies_an_order_again() {
+    explore_flaw(Flaw::RestoreDoesNotStop, &[Action::Backup, Action::Restore, Action::Report]).await;
+}
+
+#[tokio::test]
+#[should_panic(expected = "a full KV keeps room for stops")]
+async fn without_its_reserve_a_full_kv_rejects_a_stop() {
+    explore_flaw(Flaw::NoRoomForStops, &[Action::Full, STOP_FLEET]).await;
 }

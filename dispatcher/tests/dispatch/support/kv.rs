@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use dispatcher::clock::Clock;
 use dispatcher::store::Store;
-use domain::control::stops::Stop;
+use domain::control::stops::{Lift, Stop, StopKeys};
 use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys;
@@ -87,10 +87,14 @@ impl MemoryKv {
         self.inner.lock().entries.insert(key.to_owned(), (value, version));
     }
 
-    /// The stop of the whole fleet.
-    pub(crate) fn fleet_stop(&self) -> Option<Stop> {
-        let found = self.inner.lock().versioned(keys::FLEET_OUT_OF_SERVICE)?;
-        Some(Stop::of_fleet(found.value, found.version.0))
+    /// The keys that concern the drone `id`.
+    pub(crate) fn stop_keys(&self, id: &str) -> StopKeys {
+        let read = |key: &str| self.inner.lock().versioned(key);
+        StopKeys {
+            own: read(&keys::stop_key(id)).map(|found| Stop::of_drone(&found.value, found.version.0)),
+            fleet: read(keys::FLEET_OUT_OF_SERVICE).map(|found| Stop::of_fleet(&found.value, found.version.0)),
+            lift: read(&keys::recall_key(id)).map(|found| Lift::of(&found.value, found.version.0)),
+        }
     }
 
     pub(crate) fn value(&self, key: &str) -> Option<Value> {

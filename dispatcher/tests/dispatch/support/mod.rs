@@ -4,6 +4,7 @@ mod clock;
 mod invariants;
 mod kv;
 mod late_kv;
+mod operator;
 mod world;
 
 use dispatcher::Config;

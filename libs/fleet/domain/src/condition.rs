@@ -13,6 +13,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::control::marks::Marked as _;
 use crate::drone::Drone;
 use crate::faults::Faults;
 use crate::lenient::{Lenient, Readable};
@@ -117,6 +118,18 @@ impl<'a> Condition<'a> {
         self.delivery_id().is_some() || self.trouble().is_some()
     }
 
+    /// As [`Drone::has_unreadable_hold`].
+    pub(crate) fn has_unreadable_hold(self) -> bool {
+        match self.trouble {
+            None => false,
+            Some(_) if self.trouble().is_some() => false,
+            Some(Value::Object(members)) => {
+                members.iter().any(|(name, value)| name != "delivery_id" && !value.is_null())
+            }
+            Some(_) => true,
+        }
+    }
+
     /// The known faults. An unreadable one does not hide the others.
     #[must_use]
     pub fn faults(self) -> Faults {
@@ -161,7 +174,7 @@ impl<'a> Condition<'a> {
 /// Removes what an operator overrules by resuming a drone: its faults, and an unreadable trouble, which the dispatcher would keep.
 ///
 /// A fault that persists is found again. The trouble's `delivery_id` stays, because it may be the only link to a parcel on board.
-pub fn clear_on_resume(record: &mut Map<String, Value>) {
+pub(crate) fn clear_on_resume(record: &mut Map<String, Value>) {
     record.remove(FAULTS_FIELD);
     let condition = Condition::of(record);
     if condition.trouble().is_none() {
@@ -189,14 +202,7 @@ impl Drone {
     /// that resuming leaves is no hold.
     #[must_use]
     pub fn has_unreadable_hold(&self) -> bool {
-        match self.trouble.json() {
-            _ if self.trouble.get().is_some() => false,
-            None | Some(Value::Null) => false,
-            Some(Value::Object(members)) => {
-                members.iter().any(|(name, value)| name != "delivery_id" && !value.is_null())
-            }
-            Some(_) => true,
-        }
+        self.trouble.get().is_none() && self.condition().has_unreadable_hold()
     }
 
     /// The faults in its record.
@@ -222,13 +228,12 @@ impl Drone {
     /// As [`Self::with_trouble`], but an unreadable hold becomes a stop, so that it still lasts until an operator resumes the drone.
     #[must_use]
     pub fn replace_trouble(&self, trouble: Option<&Trouble>, now: f64) -> Self {
-        let mut next = self.with_trouble(trouble);
-        if self.has_unreadable_hold() {
-            let mut stop = self.taken_out(None, now).out_of_service.unwrap_or_default();
-            stop.reason.get_or_insert_with(|| "had an unreadable hold".to_owned());
-            next.out_of_service = Some(stop.after(self.recall, now));
+        let next = self.with_trouble(trouble);
+        if !self.has_unreadable_hold() {
+            return next;
         }
-        next
+        let has_reason = self.marks().own_stop().is_some_and(|stop| stop.reason.is_some());
+        next.taken_out("had an unreadable hold".parse().ok().filter(|_| !has_reason).as_ref(), now)
     }
 
     /// The record with these faults. Only the members that change are written, so unknown and malformed ones are kept.

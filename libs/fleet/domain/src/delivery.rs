@@ -468,9 +468,13 @@ impl Delivery {
     pub fn arrive(&self, now: f64) -> Result<Self, TransitionError> {
         self.require_status("arrive", "in_flight", &[DeliveryStatus::InFlight])?;
         self.require_leg("arrive", "to_destination", Some(Leg::ToDestination))?;
-        Ok(Self { status: DeliveryStatus::Delivered, leg: None, delivered_at: Some(now), ..self.clone() }
+        Ok(self.delivered(now))
+    }
+
+    pub(crate) fn delivered(&self, now: f64) -> Self {
+        Self { status: DeliveryStatus::Delivered, leg: None, delivered_at: Some(now), ..self.clone() }
             .expecting(Outlook::default())
-            .with_history_entry(now))
+            .with_history_entry(now)
     }
 
     /// Not yet picked up → cancelled. The drone, if any, stays named in the record, so that whoever frees it knows which.
@@ -565,7 +569,7 @@ impl Delivery {
         Err(TransitionError::Status { id: self.id.clone(), transition, expected, status: self.status })
     }
 
-    fn require_open(&self, transition: &'static str) -> Result<(), TransitionError> {
+    pub(crate) fn require_open(&self, transition: &'static str) -> Result<(), TransitionError> {
         let open = [DeliveryStatus::Pending, DeliveryStatus::Assigned, DeliveryStatus::InFlight];
         self.require_status(transition, "pending, assigned or in_flight", &open)
     }

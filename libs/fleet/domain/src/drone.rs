@@ -183,14 +183,10 @@ pub struct Drone {
     #[serde(default, skip_serializing_if = "Lenient::is_absent")]
     #[schemars(skip)]
     pub report_sec: Lenient<f64>,
-    /// The version of the fleet's stop that the record has seen; see [`crate::control::stops`].
+    /// Whether an operator is lifting its own stop; see [`crate::control::stops`].
     #[serde(default, skip_serializing_if = "Lenient::is_absent")]
     #[schemars(skip)]
-    pub seen_fleet_stop: Lenient<String>,
-    /// The version of its own stop that the record has seen.
-    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
-    #[schemars(skip)]
-    pub seen_stop: Lenient<String>,
+    pub resuming: Lenient<bool>,
     /// Present while its battery or the airspace keeps it from going on.
     #[serde(default, skip_serializing_if = "Lenient::is_absent")]
     #[schemars(with = "Trouble")]
@@ -307,8 +303,7 @@ impl Drone {
             parked_at: Lenient::ABSENT,
             parked_battery: Lenient::ABSENT,
             report_sec: Lenient::ABSENT,
-            seen_fleet_stop: Lenient::ABSENT,
-            seen_stop: Lenient::ABSENT,
+            resuming: Lenient::ABSENT,
             trouble: Lenient::ABSENT,
             wait_at: Lenient::ABSENT,
             extra: Map::new(),

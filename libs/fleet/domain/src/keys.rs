@@ -33,6 +33,9 @@ pub const FLEET_KIND: &str = "fleet_kind";
 /// Prefix of the stops of single drones. It is outside [`DRONE_PREFIX`], so no drone may write there.
 pub const STOP_PREFIX: &str = "out_of_service:";
 
+/// Prefix of the keys that say which stops a drone's recall lifts ([`crate::control::stops::Lift`]). No drone may write there either.
+pub const RECALL_PREFIX: &str = "recalled:";
+
 /// Prefix of the record of each dispatcher ([`crate::presence::DispatcherPresence`]). Its host and address follow.
 pub const DISPATCHER_PREFIX: &str = "dispatcher:";
 
@@ -113,6 +116,12 @@ pub fn drone(id: &str) -> String {
 #[must_use]
 pub fn stop_key(id: &str) -> String {
     format!("{STOP_PREFIX}{id}")
+}
+
+/// Key that each recall of the drone `id` writes, and each cancellation of one.
+#[must_use]
+pub fn recall_key(id: &str) -> String {
+    format!("{RECALL_PREFIX}{id}")
 }
 
 /// Key of the list of slot holders at the charge point `at`.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// The type of a [`Lenient`] field.
 pub trait Readable: Serialize + DeserializeOwned {
@@ -62,14 +62,6 @@ impl<T> Lenient<T> {
     pub const fn is_absent(&self) -> bool {
         self.0.is_none()
     }
-
-    /// Makes this the field `name` of an untyped record.
-    pub(crate) fn store_in(&self, fields: &mut Map<String, Value>, name: &str) {
-        match self.json() {
-            Some(json) => fields.insert(name.to_owned(), json.clone()),
-            None => fields.remove(name),
-        };
-    }
 }
 
 impl<T: Readable> Lenient<T> {
@@ -83,11 +75,6 @@ impl<T: Readable> Lenient<T> {
     #[must_use]
     pub fn from_json(json: Value) -> Self {
         Self(Some(Arc::new(Present { value: T::read(&json), json })))
-    }
-
-    /// The field `name` of an untyped record.
-    pub(crate) fn of_field(fields: &Map<String, Value>, name: &str) -> Self {
-        fields.get(name).cloned().map_or_default(Self::from_json)
     }
 }
 

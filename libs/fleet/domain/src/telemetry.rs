@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::control::stops::show_marks;
+use crate::control::marks::show_marks;
 use crate::drone::Drone;
 use crate::energy::FULL_PCT;
 use crate::geo::Point;

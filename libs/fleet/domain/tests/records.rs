@@ -1,6 +1,6 @@
 //! What other writers may put into the lenient fields of a drone or a delivery, and what a rewrite does with it.
 
-use domain::control::stops::{Permission, Stop, Stops};
+use domain::control::Permission;
 use domain::delivery::assignment::AssignmentRequest;
 use domain::delivery::{Delivery, OpenEntry};
 use domain::drone::Drone;
@@ -10,7 +10,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
 /// In alphabetical order, and with whether the API shows them.
-const DRONE_FIELDS: [(&str, bool); 11] = [
+const DRONE_FIELDS: [(&str, bool); 10] = [
     ("diversions", true),
     ("faults", true),
     ("ignored_positions", true),
@@ -18,8 +18,7 @@ const DRONE_FIELDS: [(&str, bool); 11] = [
     ("parked_at", false),
     ("parked_battery", false),
     ("report_sec", false),
-    ("seen_fleet_stop", false),
-    ("seen_stop", false),
+    ("resuming", false),
     ("trouble", true),
     ("wait_at", true),
 ];
@@ -74,7 +73,7 @@ fn null_and_a_wrong_type_read_as_absent() {
     for value in [json!(null), json!([])] {
         let read = drone(&DRONE_FIELDS.iter().map(|(name, _)| (*name, value.clone())).collect());
         assert_eq!((read.landed(), read.wait_at(), read.trouble()), (None, None, None));
-        assert_eq!((read.diversions.get(), read.seen_stop.get(), read.faults().list().count()), (None, None, 0));
+        assert_eq!((read.diversions.get(), read.resuming.get(), read.faults().list().count()), (None, None, 0));
         let read = delivery(&DELIVERY_FIELDS.iter().map(|(name, _)| (*name, value.clone())).collect());
         assert_eq!((read.reference.get(), read.aborted_pickups(), AssignmentRequest::of(&read)), (None, 0, None));
     }
@@ -120,18 +119,9 @@ fn an_unreadable_stop_or_hold_still_stops() {
     ] {
         let read = drone(&fields);
         for drone in [&read, &drone(&json!(read))] {
-            assert_eq!(Stops::default().permission(drone), Permission::Nothing, "{fields}");
+            assert_eq!(drone.permission(), Permission::Nothing, "{fields}");
         }
     }
-}
-
-#[test]
-fn a_stop_is_new_to_a_record_whose_seen_version_is_unreadable() {
-    let stop = Stop::of_drone(&json!({"since": 1}), "7".to_owned());
-    let stops = Stops::new(Some(&stop), None);
-    assert_eq!(stops.applied_to(&drone(&json!({"seen_stop": "7"}))), None);
-    let stopped = stops.applied_to(&drone(&json!({"seen_stop": 7, "seen_fleet_stop": null}))).unwrap();
-    assert_eq!(stopped, drone(&json!({"seen_stop": "7", "out_of_service": {"since": 1}})));
 }
 
 #[test]

@@ -98,7 +98,9 @@ impl Authenticator {
     }
 
     fn note_change(&self, call: &Call, who: &Identity, response: Response) -> Response {
-        if let (None, Some(stored)) = (response.extensions().get::<Audited>(), &self.stored) {
+        // lb only asks with such a request, and sends the change itself next.
+        let is_question = response.status() == StatusCode::PRECONDITION_REQUIRED;
+        if let (None, Some(stored), false) = (response.extensions().get::<Audited>(), &self.stored, is_question) {
             stored.audit.add(stored.audit.entry(call.event(), call, who, response.status()));
         }
         response

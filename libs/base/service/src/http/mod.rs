@@ -1,6 +1,7 @@
 //! HTTP for all servers: JSON in and out, errors as `{"detail": …}`, limits, and a graceful stop.
 
 mod admission;
+pub mod ask_first;
 mod body_text;
 mod coded_errors;
 mod error;

@@ -2,10 +2,16 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 
 use super::note::Note;
 use crate::geo::Point;
+
+const STOP_FIELD: &str = "out_of_service";
+const RECALL_FIELD: &str = "recall";
+const RESUMING_FIELD: &str = "resuming";
+/// Records that 0.1.3 has stored can have these fields.
+const FORMER_FIELDS: [&str; 2] = ["seen_stop", "seen_fleet_stop"];
 
 /// The minimum by which a stop is dated after the recall that it overrides, seconds. The clocks of two gateways may disagree.
 const AFTER_RECALL_SEC: f64 = 0.001;
@@ -23,13 +29,16 @@ pub struct OutOfService {
     /// Whether this is the stop of the whole fleet. A drone that was taken out by itself does not have it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fleet: bool,
+    /// Whether a restore has stopped the fleet. Its orders may have been flown since the backup, so not even a drone in the air delivers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
 }
 
 impl OutOfService {
     /// Reads the value of [`crate::keys::FLEET_OUT_OF_SERVICE`]. Any value counts as a stop, because flying on is the greater risk.
     #[must_use]
-    pub fn of_fleet(value: Value) -> Self {
-        Self { fleet: true, ..serde_json::from_value(value).unwrap_or_default() }
+    pub fn of_fleet(value: &Value) -> Self {
+        Self { fleet: true, ..Self::of_record(value).unwrap_or_default() }
     }
 
     /// Reads the field of a drone's record. `false` and `null` are no stop, and any other value is one, with its readable members.
@@ -38,6 +47,7 @@ impl OutOfService {
             since: value["since"].as_f64().unwrap_or_default(),
             reason: value["reason"].as_str().map(str::to_owned),
             fleet: value["fleet"] == true,
+            restored: value["restored"] == true,
         })
     }
 
@@ -54,24 +64,20 @@ impl OutOfService {
             since: earlier.map_or(now, |earlier| earlier.since),
             reason: reason.map(Note::to_string).or_else(|| earlier?.reason.clone()),
             fleet,
+            restored: earlier.is_some_and(|earlier| earlier.restored),
         }
     }
 
-    /// This mark for a request at `now`, which overrides the drone's `recall` even if it repeats an earlier stop.
-    #[must_use]
-    pub fn after(self, recall: Option<Recall>, now: f64) -> Self {
-        let since = recall.filter(|_| !self.overrides(recall));
-        let since = since.map_or(self.since, |recall| now.max(recall.since + AFTER_RECALL_SEC));
-        Self { since, ..self }
-    }
-
     /// Whether the stop is the operator's latest request.
-    pub(crate) fn overrides(&self, recall: Option<Recall>) -> bool {
+    #[must_use]
+    pub fn overrides(&self, recall: Option<Recall>) -> bool {
         self.is_undated() || recall.is_none_or(|recall| recall.since < self.since)
     }
 
-    /// Whether nothing tells when it was set, as with an unreadable mark. For the fleet's stop, the key's version does.
-    pub(super) fn is_undated(&self) -> bool {
+    /// Whether nothing tells when it was set, as with an unreadable mark. Nobody but a gateway can date the fleet's stop, so
+    /// that one counts as older than any recall that is written after it.
+    #[must_use]
+    pub fn is_undated(&self) -> bool {
         !self.fleet && self.since == 0.0
     }
 }
@@ -87,8 +93,8 @@ pub struct Recall {
     pub charger: Option<Point>,
 }
 
-// All releases compare the two times, so the order of the requests is stored in them. The recall's time gives way, because the fleet's
-// mark must equal its key.
+// Drones in the KV compare the two times, so the order of the requests is stored in them. The recall's time gives way, because a mark
+// must equal its key.
 impl Recall {
     /// This recall, overridden by `stop`.
     pub(super) fn before(self, stop: &OutOfService) -> Self {
@@ -104,4 +110,89 @@ impl Recall {
         let since = self.since.max(stop.since);
         Self { since, ..self }
     }
+}
+
+/// What operators allow a drone to begin. A flight that is under way goes on in any case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permission {
+    /// It is stopped, or has an unreadable hold.
+    Nothing,
+    /// It is recalled, later than any stop.
+    TakeOff,
+    /// It is in service.
+    TakeOffAndOrders,
+}
+
+/// The marks of one record. Every operation on stops works on these, whether or not the rest of the record is valid.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Marks {
+    pub(crate) stop: Option<OutOfService>,
+    pub(crate) recall: Option<Recall>,
+    /// An operator is lifting the drone's own stop, so the mark ends with its key.
+    pub(crate) is_resuming: bool,
+}
+
+impl Marks {
+    /// The stop of this drone alone.
+    #[must_use]
+    pub fn own_stop(&self) -> Option<&OutOfService> {
+        self.stop.as_ref().filter(|stop| !stop.fleet)
+    }
+
+    /// Whether they have a stop, and a later recall.
+    #[must_use]
+    pub fn is_stop_lifted(&self) -> bool {
+        self.stop.as_ref().is_some_and(|stop| !stop.overrides(self.recall))
+    }
+
+    /// What they permit.
+    #[must_use]
+    pub fn permission(&self) -> Permission {
+        match (&self.stop, self.recall) {
+            (Some(stop), recall) if stop.overrides(recall) => Permission::Nothing,
+            (_, Some(_)) => Permission::TakeOff,
+            (_, None) => Permission::TakeOffAndOrders,
+        }
+    }
+
+    /// With this stop of the drone alone, which overrides its recall even if it repeats an earlier stop.
+    #[must_use]
+    pub fn stopped(self, stop: OutOfService) -> Self {
+        let recall = self.recall.map(|recall| recall.before(&stop));
+        Self { stop: Some(stop), recall, is_resuming: false }
+    }
+}
+
+/// A drone's record: a [`Drone`](crate::drone::Drone), or its fields as they are stored.
+pub trait Marked {
+    /// Reads the marks.
+    fn marks(&self) -> Marks;
+
+    /// Replaces the marks, and nothing else.
+    fn set_marks(&mut self, marks: Marks);
+}
+
+impl Marked for Map<String, Value> {
+    fn marks(&self) -> Marks {
+        Marks {
+            stop: self.get(STOP_FIELD).and_then(OutOfService::of_record),
+            recall: self.get(RECALL_FIELD).and_then(|recall| Recall::deserialize(recall).ok()),
+            is_resuming: self.get(RESUMING_FIELD).is_some_and(|flag| *flag == true),
+        }
+    }
+
+    fn set_marks(&mut self, marks: Marks) {
+        for name in [STOP_FIELD, RESUMING_FIELD].into_iter().chain(FORMER_FIELDS) {
+            self.remove(name);
+        }
+        self.extend(marks.stop.map(|stop| (STOP_FIELD.to_owned(), json!(stop))));
+        // An unreadable recall stays, because it is what makes the record invalid.
+        self.extend(marks.recall.map(|recall| (RECALL_FIELD.to_owned(), json!(recall))));
+        self.extend(marks.is_resuming.then(|| (RESUMING_FIELD.to_owned(), json!(true))));
+    }
+}
+
+/// Prepares a record for readers: its stop is readable or absent, and a resume that is under way is left out.
+pub(crate) fn show_marks(fields: &mut Map<String, Value>) {
+    fields.set_marks(Marks { is_resuming: false, ..fields.marks() });
 }

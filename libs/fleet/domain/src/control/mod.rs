@@ -1,4 +1,4 @@
-//! Operator actions: take drones out of service, call one back to a charger, and end a delivery after its pick-up.
+//! Operator actions: take drones out of service, call one back to a charger, and end a delivery.
 //!
 //! The first two are marks on a drone's record, beside its status. [`Drone::take`] rejects a marked drone, and an assignment is a
 //! compare-and-swap of the same record, so the two cannot race. Where a drone flies still follows from `status`, `charge_at` and its order
@@ -7,11 +7,12 @@
 pub(crate) mod marks;
 mod note;
 pub mod requests;
+pub(crate) mod revision;
 pub mod stops;
 
-pub use self::marks::{OutOfService, Recall};
+pub use self::marks::{Marked, Marks, OutOfService, Permission, Recall};
 use self::requests::{Ending, Note};
-use self::stops::{Permission, Stops};
+pub use self::revision::Revision;
 use crate::delivery::{Delivery, DeliveryStatus, TransitionError};
 use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
@@ -23,45 +24,53 @@ pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
 /// `reason`: an operator called its drone back with the parcel on board.
 pub const REASON_DRONE_RECALLED: &str = "drone_recalled";
 
+impl Marked for Drone {
+    fn marks(&self) -> Marks {
+        let is_resuming = self.resuming.get() == Some(&true);
+        Marks { stop: self.out_of_service.clone(), recall: self.recall, is_resuming }
+    }
+
+    fn set_marks(&mut self, marks: Marks) {
+        (self.out_of_service, self.recall) = (marks.stop, marks.recall);
+        self.resuming = marks.is_resuming.then_some(true).into();
+    }
+}
+
 impl Drone {
+    /// What its record permits. A program that has read the keys asks [`stops::Stops::permission`].
+    #[must_use]
+    pub fn permission(&self) -> Permission {
+        if self.has_unreadable_hold() { Permission::Nothing } else { self.marks().permission() }
+    }
+
     /// Whether its record permits a take-off.
     pub(crate) fn may_take_off(&self) -> bool {
-        Stops::default().permission(self) != Permission::Nothing
+        self.permission() != Permission::Nothing
     }
 
     /// Whether its record permits an order.
-    pub(crate) fn may_get_orders(&self) -> bool {
-        Stops::default().permission(self) == Permission::TakeOffAndOrders
-    }
-
-    /// Whether an operator keeps it from getting orders: it is out of service or recalled.
     #[must_use]
-    pub const fn is_withheld(&self) -> bool {
-        self.out_of_service.is_some() || self.recall.is_some()
+    pub fn may_get_orders(&self) -> bool {
+        self.permission() == Permission::TakeOffAndOrders
     }
 
     /// Whether it was taken out of service individually, and not only with the fleet.
     #[must_use]
     pub fn is_out_by_itself(&self) -> bool {
-        self.out_of_service.as_ref().is_some_and(|mark| !mark.fleet)
+        self.marks().own_stop().is_some()
+    }
+
+    /// Whether its record is from a backup, and no operator has let it fly since.
+    pub(crate) fn awaits_check(&self) -> bool {
+        self.out_of_service.as_ref().is_some_and(|stop| stop.restored) && !self.may_take_off()
     }
 
     /// The record after this drone alone is taken out of service, in any status.
     #[must_use]
     pub fn taken_out(&self, reason: Option<&Note>, now: f64) -> Self {
-        self.marked(Some(OutOfService::renewed(self.out_of_service.as_ref(), reason, false, now)))
-    }
-
-    /// The record with this out-of-service mark, or with none.
-    #[must_use]
-    pub fn marked(&self, out_of_service: Option<OutOfService>) -> Self {
-        Self { out_of_service, ..self.clone() }
-    }
-
-    /// Whether its mark agrees with `stop`, the stop of the whole fleet. A mark of its own always does, and outlasts the stop.
-    #[must_use]
-    pub fn follows_fleet(&self, stop: Option<&OutOfService>) -> bool {
-        self.is_out_by_itself() || self.out_of_service.as_ref() == stop
+        let mut next = self.clone();
+        next.set_marks(self.marks().stopped(OutOfService::renewed(self.out_of_service.as_ref(), reason, false, now)));
+        next
     }
 
     /// The record after the delivery `delivery_id` was cancelled or ended. A stopped drone gets no next order, so one in the air is
@@ -86,16 +95,12 @@ impl Drone {
     /// The record after a recall to `charger`, or to the nearest, even if it is stopped. It keeps its status until [`Self::sent_home`].
     #[must_use]
     pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
-        let mut next = self.clone();
-        let mut recall = Recall { since: self.recall.map_or(now, |earlier| earlier.since), charger };
-        if let Some(stop) = next.out_of_service.as_mut().filter(|stop| stop.overrides(self.recall)) {
-            if stop.is_undated() {
-                stop.since = now;
-            }
-            recall = Recall { since: now, charger }.after(stop);
-        }
-        next.recall = Some(recall);
-        next
+        let since = self.recall.map_or(now, |earlier| earlier.since);
+        let recall = match &self.out_of_service {
+            Some(stop) if stop.overrides(self.recall) => Recall { since: now, charger }.after(stop),
+            _ => Recall { since, charger },
+        };
+        Self { recall: Some(recall), ..self.clone() }
     }
 
     /// idle or charging → charging at `charger`; inactive or retiring → retiring there, so that a parked drone is parked again.
@@ -128,11 +133,11 @@ impl Drone {
         self.charge_at.filter(|_| is_sent)
     }
 
-    /// The record without its recall, if it stands at the charger. It then charges like any other drone.
+    /// The record without its recall, if it stands at the charger and has no parcel to deliver first. It then charges like any other drone.
     #[must_use]
     pub fn arrived_home(&self) -> Option<Self> {
         let is_there = self.recall.is_some() && self.home().is_some_and(|home| self.pos.is_at_charge(home));
-        is_there.then(|| Self { recall: None, ..self.clone() })
+        (is_there && !self.keeps_parcel()).then(|| Self { recall: None, ..self.clone() })
     }
 
     /// The record without its recall. A drone on its way flies on, so that it is not left in the air, but may be given an order at once.
@@ -147,15 +152,15 @@ impl Drone {
 }
 
 impl Delivery {
-    /// With the parcel on board → delivered, or failed with `reason`, and with the operator's note.
+    /// Open → delivered, or with the parcel on board → failed with `reason`; with the operator's note. The parcel may have arrived by
+    /// other means, or by a flight that a restore has forgotten.
     ///
     /// # Errors
-    /// [`TransitionError`] unless the parcel is on board.
+    /// [`TransitionError`] once it has ended, and for a failure before the pick-up, which is a cancellation.
     pub fn end(&self, ending: Ending, reason: &str, note: &Note, now: f64) -> Result<Self, TransitionError> {
-        self.require_on_board("end")?;
         let ended = match ending {
-            Ending::Delivered => self.arrive(now)?,
-            Ending::Failed => self.fail(reason, now)?,
+            Ending::Delivered => self.require_open("end").map(|()| self.delivered(now))?,
+            Ending::Failed => self.require_on_board("end").and_then(|()| self.fail(reason, now))?,
         };
         Ok(Self { operator_note: Some(note.to_string()), ..ended })
     }

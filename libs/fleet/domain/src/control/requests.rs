@@ -28,6 +28,15 @@ pub struct FleetService {
     pub out_of_service: Option<OutOfService>,
 }
 
+/// The stops that hold one drone.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct DroneStops {
+    /// Its own stop, which a resume lifts; null without one.
+    pub out_of_service: Option<OutOfService>,
+    /// The stop of the whole fleet; null without one. A recall lifts both.
+    pub fleet_out_of_service: Option<OutOfService>,
+}
+
 /// Calls a drone back to a charger. Unknown fields are rejected, because the drone would fly elsewhere than intended.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -147,7 +156,7 @@ fn listed(chargers: &[(Option<&str>, Point)]) -> String {
     names.join(", ")
 }
 
-/// Ends a delivery after its pick-up. Unknown fields are rejected, because this cannot be undone.
+/// Ends a delivery. Unknown fields are rejected, because this cannot be undone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EndRequest {
@@ -162,9 +171,9 @@ pub struct EndRequest {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
-    /// The parcel does not arrive.
+    /// The parcel is on board, and does not arrive.
     #[default]
     Failed,
-    /// The parcel was handed over by hand.
+    /// The parcel has arrived in another way, or since the backup that was restored.
     Delivered,
 }

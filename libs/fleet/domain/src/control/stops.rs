@@ -1,28 +1,29 @@
 //! The rule for stops: whether a drone may take off or get an order.
 //!
-//! A gateway writes each stop into a key, [`FLEET_OUT_OF_SERVICE`](crate::keys::FLEET_OUT_OF_SERVICE) or
-//! [the drone's own](crate::keys::stop_key). No report races with that write, and the key outlives the drone's record. Any program
-//! then copies the stop into the record as a mark, which is all that drone-sim and drones in the KV read.
+//! What operators decide is in keys that no drone may write: the [fleet's stop](crate::keys::FLEET_OUT_OF_SERVICE), the drone's
+//! [own stop](crate::keys::stop_key), and [which of them its recall lifts](crate::keys::recall_key). No report races with a write of these
+//! keys, and a stop outlives the drone's record. Any program then copies the decision into the record as [`Marks`], which is all that
+//! drone-sim and drones in the KV read.
 //!
-//! The record notes which version of each key it has seen. That orders stops and recalls without a clock:
-//!
-//! - A recall brings the record up to date first. So a version that the record has not seen is later than its recall, and overrides it.
-//! - A record that has seen its own key and lacks the mark was resumed, perhaps by a direct write to the record.
+//! - A stop's key holds, whatever the record says.
+//! - A stop of the drone alone that stands only in the record holds too, and [gets its key](Stops::keyless_stop).
+//! - A recall lifts the versions of the stops that it names. Each stop writes a new version, so no clock orders the two.
+//! - A resume has three steps: [`Stops::resume`], the deletion of the key, and [`Stops::apply`]. Without the first, the mark would get its
+//!   key again.
 //!
 //! Read the keys after the record, and write the record by compare-and-swap. An outdated key would count as a new stop.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::marks::{OutOfService, Recall};
+use super::marks::{Marked, Marks, OutOfService, Permission};
+use super::revision::Revision;
+use crate::condition::{Condition, clear_on_resume};
 use crate::drone::Drone;
 use crate::keys::STOP_PREFIX;
-use crate::lenient::Lenient;
 
-const STOP_FIELD: &str = "out_of_service";
-const RECALL_FIELD: &str = "recall";
-const SEEN_OWN_FIELD: &str = "seen_stop";
-const SEEN_FLEET_FIELD: &str = "seen_fleet_stop";
+/// The member of a stop's key that has the time of the latest request. A repeated stop keeps `since`.
+const REQUESTED_AT: &str = "requested_at";
 
 /// A key that holds a stop. Any value counts, because flying on is the greater risk.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,14 +32,23 @@ pub struct Stop {
     pub mark: OutOfService,
     /// The key's version, which each request changes.
     pub version: String,
+    /// Unix seconds.
+    requested_at: f64,
 }
 
 impl Stop {
+    /// The value of the key for a request at `now`.
+    #[must_use]
+    pub fn value(mark: &OutOfService, now: f64) -> Value {
+        let mut value = json!(mark);
+        value[REQUESTED_AT] = now.into();
+        value
+    }
+
     /// The stop of one drone.
     #[must_use]
     pub fn of_drone(value: &Value, version: String) -> Self {
-        let mark = OutOfService { fleet: false, ..OutOfService::of_record(value).unwrap_or_default() };
-        Self { mark, version }
+        Self::new(OutOfService { fleet: false, restored: false, ..OutOfService::of_fleet(value) }, value, version)
     }
 
     /// The drone's id and its stop; `None` for a key that holds no such stop.
@@ -49,190 +59,189 @@ impl Stop {
 
     /// The stop of the whole fleet.
     #[must_use]
-    pub fn of_fleet(value: Value, version: String) -> Self {
-        let mark = OutOfService::of_fleet(value);
-        Self { mark, version }
+    pub fn of_fleet(value: &Value, version: String) -> Self {
+        Self::new(OutOfService::of_fleet(value), value, version)
     }
 
-    fn is_noted_in(&self, seen: &Lenient<String>) -> bool {
-        seen.get() == Some(&self.version)
+    fn new(mark: OutOfService, value: &Value, version: String) -> Self {
+        Self { requested_at: value[REQUESTED_AT].as_f64().unwrap_or(mark.since), mark, version }
     }
 }
 
-/// What operators allow a drone to begin. A flight that is under way goes on in any case.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Permission {
-    /// It is stopped, or has an unreadable hold.
-    Nothing,
-    /// It is recalled, later than any stop.
-    TakeOff,
-    /// It is in service.
-    TakeOffAndOrders,
+/// The key that a drone's latest recall has written: the stops that it lifts. The cancellation of a recall lifts none.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lift {
+    /// The version of the drone's own stop.
+    pub stop: Option<String>,
+    /// The version of the fleet's stop.
+    pub fleet_stop: Option<String>,
+    /// Unix seconds.
+    pub requested_at: f64,
+    /// The version of this key.
+    #[serde(skip)]
+    pub version: String,
 }
 
-/// The keys that concern one drone. The default is for a program that has read none.
+impl Lift {
+    /// Reads the key. An unreadable value lifts nothing.
+    #[must_use]
+    pub fn of(value: &Value, version: String) -> Self {
+        Self { version, ..Self::deserialize(value).unwrap_or_default() }
+    }
+}
+
+/// The keys that concern one drone, as far as they exist.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct StopKeys {
+    /// Its own stop.
+    pub own: Option<Stop>,
+    /// The fleet's stop.
+    pub fleet: Option<Stop>,
+    /// What its recall lifts.
+    pub lift: Option<Lift>,
+}
+
+impl StopKeys {
+    /// The rule with these keys.
+    #[must_use]
+    pub const fn stops(&self) -> Stops<'_> {
+        Stops { own: self.own.as_ref(), fleet: self.fleet.as_ref(), lift: self.lift.as_ref() }
+    }
+}
+
+/// [`StopKeys`] by reference, for a program that keeps those of the whole fleet.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stops<'a> {
-    own: Option<&'a Stop>,
-    fleet: Option<&'a Stop>,
+    /// The drone's own stop.
+    pub own: Option<&'a Stop>,
+    /// The fleet's stop.
+    pub fleet: Option<&'a Stop>,
+    /// What the drone's recall lifts.
+    pub lift: Option<&'a Lift>,
 }
 
-impl<'a> Stops<'a> {
-    /// The drone's own key and the fleet's, as far as they exist.
-    #[must_use]
-    pub const fn new(own: Option<&'a Stop>, fleet: Option<&'a Stop>) -> Self {
-        Self { own, fleet }
-    }
-
+impl Stops<'_> {
     /// What `drone` may begin.
     #[must_use]
     pub fn permission(self, drone: &Drone) -> Permission {
-        match (&drone.out_of_service, drone.recall) {
-            _ if self.are_missing_from(drone) || drone.has_unreadable_hold() => Permission::Nothing,
-            (Some(stop), recall) if stop.overrides(recall) => Permission::Nothing,
-            (_, Some(_)) => Permission::TakeOff,
-            (_, None) => Permission::TakeOffAndOrders,
-        }
+        if self.are_missing_from(drone) { Permission::Nothing } else { drone.permission() }
     }
 
-    /// Whether a stop is in force that the record does not show yet.
+    /// Whether a stop is in force that the record does not show yet, or shows as lifted.
     #[must_use]
-    pub fn are_missing_from(self, drone: &Drone) -> bool {
-        self.are_new_to(&drone.seen_stop, &drone.seen_fleet_stop)
-            || (self.fleet.is_some() && drone.out_of_service.is_none())
+    pub fn are_missing_from(self, record: &impl Marked) -> bool {
+        let marks = record.marks();
+        (self.own.is_some() && marks.own_stop().is_none())
+            || (self.fleet.is_some() && marks.stop.is_none())
+            || (marks.is_stop_lifted() && !self.are_lifted())
     }
 
     /// The record with the marks that these keys call for; `None` if it has them.
     #[must_use]
-    pub fn applied_to(self, drone: &Drone) -> Option<Drone> {
-        let is_current = !self.are_new_to(&drone.seen_stop, &drone.seen_fleet_stop)
-            && drone.follows_fleet(self.fleet.map(|stop| &stop.mark))
-            && (self.fleet.is_some() || drone.seen_fleet_stop.is_absent());
-        (!is_current).then(|| {
-            let Marks { stop, recall, seen_stop, seen_fleet_stop } = self.settle(Marks::of(drone));
-            Drone { out_of_service: stop, recall, seen_stop, seen_fleet_stop, ..drone.clone() }
+    pub fn applied_to<R: Marked + Clone>(self, record: &R) -> Option<R> {
+        let present = record.marks();
+        let due = self.settled(&present);
+        (due != present).then(|| {
+            let mut next = record.clone();
+            next.set_marks(due);
+            next
         })
     }
 
-    /// As [`Self::applied_to`], for a record that may be invalid.
-    pub fn apply_to_fields(self, fields: &mut Map<String, Value>) {
-        self.settle(Marks::of_fields(fields)).store_in(fields);
+    /// Gives the record the marks that these keys call for.
+    pub fn apply(self, record: &mut impl Marked) {
+        record.set_marks(self.settled(&record.marks()));
     }
 
     /// Stops the drone alone, also if its key could not be written.
-    pub fn stop(self, fields: &mut Map<String, Value>, mark: &OutOfService) {
-        self.settle(Marks::of_fields(fields)).replaced(Some(mark.clone()), true).store_in(fields);
+    pub fn stop(self, record: &mut impl Marked, mark: &OutOfService) {
+        let restored = self.is_restored();
+        record.set_marks(record.marks().stopped(OutOfService { restored, ..mark.clone() }));
     }
 
-    /// Lifts the drone's own stop. The fleet's takes its place, and a recall that was overridden stays so.
-    pub fn resume(self, fields: &mut Map<String, Value>) {
-        let fleet = self.fleet.map(|stop| stop.mark.clone());
-        self.settle(Marks::of_fields(fields)).replaced(fleet, false).store_in(fields);
+    /// Begins to lift the drone's own stop, and clears its faults. Without a key, that is all. The fleet's stop takes its place, and a
+    /// recall that was overridden stays so.
+    pub fn resume(self, record: &mut Map<String, Value>) {
+        record.set_marks(self.settled(&Marks { is_resuming: true, ..record.marks() }));
+        clear_on_resume(record);
     }
 
-    /// The drone's own stop, from its key and its record's `fields`, which are empty if it has no record.
+    /// The drone's own stop. The record is empty if the drone has none.
     #[must_use]
-    pub fn own_mark(self, fields: &Map<String, Value>) -> Option<OutOfService> {
-        self.own_of(&Marks::of_fields(fields))
+    pub fn own_stop(self, record: &impl Marked) -> Option<OutOfService> {
+        self.own_stop_of(&record.marks())
     }
 
-    /// Whether the drone's own key is left over from a stop that was lifted.
+    /// The drone's own stop, if it stands only in the record. It needs a key, or the drone could remove it.
     #[must_use]
-    pub fn is_own_key_obsolete(self, drone: &Drone) -> bool {
-        self.own.is_some() && self.own_of(&Marks::of(drone)).is_none()
+    pub fn keyless_stop(self, record: &impl Marked) -> Option<OutOfService> {
+        self.own_stop(record).filter(|_| self.own.is_none())
     }
 
-    fn own_of(self, marks: &Marks) -> Option<OutOfService> {
-        let unseen = self.own.filter(|stop| !stop.is_noted_in(&marks.seen_stop));
-        (unseen.map(|stop| &stop.mark).or(marks.stop.as_ref())).filter(|mark| !mark.fleet).cloned()
-    }
-
-    fn are_new_to(self, seen_stop: &Lenient<String>, seen_fleet_stop: &Lenient<String>) -> bool {
-        let is_new = |stop: Option<&Stop>, seen| stop.is_some_and(|stop| !stop.is_noted_in(seen));
-        is_new(self.own, seen_stop) || is_new(self.fleet, seen_fleet_stop)
-    }
-
-    /// The marks that these keys call for, with the keys' versions.
-    fn settle(self, marks: Marks) -> Marks {
-        let stop = self.own_of(&marks).or_else(|| Some(self.fleet?.mark.clone()));
-        let is_new = self.are_new_to(&marks.seen_stop, &marks.seen_fleet_stop);
-        let mut marks = marks.replaced(stop, is_new);
-        // The own version stays after its key is gone, for a program that has read the key just before.
-        if let Some(own) = self.own {
-            marks.seen_stop = Lenient::new(own.version.clone());
+    /// The drone's own stop, if a recall must write its key first: the recall names the key's version, and is dated after the stop.
+    #[must_use]
+    pub fn stop_to_rewrite(self, record: &impl Marked, now: f64) -> Option<OutOfService> {
+        let stop = self.own_stop(record)?;
+        if stop.is_undated() {
+            return Some(OutOfService { since: now, ..stop });
         }
-        marks.seen_fleet_stop = self.fleet.map(|fleet| fleet.version.clone()).into();
-        marks
+        self.own.is_none().then_some(stop)
     }
-}
 
-/// Whether operators and keys have left the same in both records. Keys that were read after the first then also fit the second.
-#[must_use]
-pub fn have_same_marks(a: &Map<String, Value>, b: &Map<String, Value>) -> bool {
-    let names = [STOP_FIELD, RECALL_FIELD, SEEN_OWN_FIELD, SEEN_FLEET_FIELD];
-    names.iter().all(|name| a.get(*name) == b.get(*name))
-}
-
-impl Drone {
-    /// As [`have_same_marks`], for valid records.
+    /// The key of a recall at `now` that lifts these stops.
     #[must_use]
-    pub fn has_same_marks(&self, other: &Self) -> bool {
-        Marks::of(self) == Marks::of(other)
+    pub fn lifted(self, now: f64) -> Lift {
+        let [stop, fleet_stop] = [self.own, self.fleet].map(|stop| Some(stop?.version.clone()));
+        Lift { stop, fleet_stop, requested_at: now, version: String::new() }
     }
-}
 
-/// Prepares a record for readers: its stop is readable or absent, and the keys' versions are left out.
-pub(crate) fn show_marks(fields: &mut Map<String, Value>) {
-    fields.remove(SEEN_OWN_FIELD);
-    fields.remove(SEEN_FLEET_FIELD);
-    Marks::of_fields(fields).store_in(fields);
-}
+    /// Whether the drone's recall names each stop that has a key.
+    #[must_use]
+    pub fn are_lifted(self) -> bool {
+        let names = |stop: Option<&Stop>, named: Option<&String>| stop.is_none_or(|stop| named == Some(&stop.version));
+        names(self.own, self.lift.and_then(|lift| lift.stop.as_ref()))
+            && names(self.fleet, self.lift.and_then(|lift| lift.fleet_stop.as_ref()))
+    }
 
-#[derive(PartialEq)]
-struct Marks {
-    stop: Option<OutOfService>,
-    recall: Option<Recall>,
-    seen_stop: Lenient<String>,
-    seen_fleet_stop: Lenient<String>,
-}
-
-impl Marks {
-    fn of(drone: &Drone) -> Self {
-        Self {
-            stop: drone.out_of_service.clone(),
-            recall: drone.recall,
-            seen_stop: drone.seen_stop.clone(),
-            seen_fleet_stop: drone.seen_fleet_stop.clone(),
+    /// What an operator sees who resumes or recalls the drone with this record, or cancels its recall. For the whole fleet, there is no
+    /// record and no key but the fleet's.
+    #[must_use]
+    pub fn revision(self, record: &Map<String, Value>) -> Revision {
+        let versions = [
+            self.own.map(|own| (&own.version, own.requested_at)),
+            self.fleet.map(|fleet| (&fleet.version, fleet.requested_at)),
+            self.lift.map(|lift| (&lift.version, lift.requested_at)),
+        ];
+        // While the key exists, it holds the drone. The first step of a resume then leaves the revision as it is, so it can be repeated.
+        let (stop, condition) = (self.keyless_stop(record), Condition::of(record));
+        let holds = self.own.is_none().then(|| (condition.faults().old_parcel, condition.has_unreadable_hold()));
+        let since = stop.map(|stop| stop.since);
+        Revision {
+            id: json!([versions, since, holds]).to_string(),
+            changed_at: versions.into_iter().flatten().map(|(_, at)| at).chain(since).collect(),
         }
     }
 
-    fn of_fields(fields: &Map<String, Value>) -> Self {
-        Self {
-            stop: fields.get(STOP_FIELD).and_then(OutOfService::of_record),
-            recall: (fields.get(RECALL_FIELD)).and_then(|recall| Recall::deserialize(recall).ok()),
-            seen_stop: Lenient::of_field(fields, SEEN_OWN_FIELD),
-            seen_fleet_stop: Lenient::of_field(fields, SEEN_FLEET_FIELD),
-        }
+    fn is_restored(self) -> bool {
+        self.fleet.is_some_and(|fleet| fleet.mark.restored)
     }
 
-    fn store_in(self, fields: &mut Map<String, Value>) {
-        match self.stop {
-            Some(stop) => fields.insert(STOP_FIELD.to_owned(), json!(stop)),
-            None => fields.remove(STOP_FIELD),
-        };
-        fields.extend(self.recall.map(|recall| (RECALL_FIELD.to_owned(), json!(recall))));
-        self.seen_stop.store_in(fields, SEEN_OWN_FIELD);
-        self.seen_fleet_stop.store_in(fields, SEEN_FLEET_FIELD);
+    fn own_stop_of(self, marks: &Marks) -> Option<OutOfService> {
+        let in_record = marks.own_stop().filter(|_| !marks.is_resuming);
+        self.own.map(|own| &own.mark).or(in_record).cloned()
     }
 
-    /// With `stop` in place of the present one. A recall that has lifted the present one lifts it too, unless it `is_new`.
-    fn replaced(self, stop: Option<OutOfService>, is_new: bool) -> Self {
-        let is_lifted = !is_new && self.stop.as_ref().is_some_and(|stop| !stop.overrides(self.recall));
-        let recall = self.recall.map(|recall| match &stop {
+    fn settled(self, marks: &Marks) -> Marks {
+        let stop = self.own_stop_of(marks).or_else(|| Some(self.fleet?.mark.clone()));
+        let stop = stop.map(|stop| OutOfService { restored: self.is_restored(), ..stop });
+        // A recall that a stop has overridden stays so, even after that stop has ended.
+        let is_lifted = marks.is_stop_lifted() && self.are_lifted();
+        let recall = marks.recall.map(|recall| match &stop {
             Some(stop) if is_lifted => recall.after(stop),
             Some(stop) => recall.before(stop),
             None => recall,
         });
-        Self { stop, recall, ..self }
+        Marks { stop, recall, is_resuming: marks.is_resuming && self.own.is_some() }
     }
 }

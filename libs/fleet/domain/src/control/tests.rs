@@ -1,8 +1,8 @@
 use serde_json::json;
 
-use super::OutOfService;
 use super::requests::{ChargerChoice, ChargerError, NOTE_MAX_CHARS, Note, NoteError};
-use super::stops::{Permission, Stop, Stops};
+use super::stops::{Stop, StopKeys, Stops};
+use super::{OutOfService, Permission};
 use crate::city::Charger;
 use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
@@ -27,15 +27,15 @@ fn a_repeated_request_keeps_time_and_reason_but_not_those_of_the_fleet() {
     let (drone, rotor) = (Drone::new(1, &rome()), "rotor".parse().unwrap());
     let first = drone.taken_out(Some(&rotor), 1.0);
     assert_eq!(first.taken_out(None, 2.0), first);
-    let stop = OutOfService::of_fleet(json!({"since": 1, "reason": "wind"}));
-    let own = drone.marked(Some(stop)).taken_out(None, 2.0).out_of_service.unwrap();
+    let stop = OutOfService::of_fleet(&json!({"since": 1, "reason": "wind"}));
+    let own = Drone { out_of_service: Some(stop), ..drone }.taken_out(None, 2.0).out_of_service.unwrap();
     assert_eq!(json!(own), json!({"since": 2.0}));
 }
 
 #[test]
 fn any_stored_value_stops_the_fleet() {
     for value in [json!(true), json!("storm"), json!({"since": "today"})] {
-        assert!(OutOfService::of_fleet(value).fleet);
+        assert!(OutOfService::of_fleet(&value).fleet);
     }
 }
 
@@ -95,7 +95,9 @@ fn an_unreadable_mark_is_a_stop_that_only_a_new_recall_lifts() {
         record["out_of_service"] = mark;
         let drone = Drone::from_record("drone-1", &record).unwrap();
         assert!(drone.is_out_by_itself() && drone.is_grounded(&zones), "{record}");
-        assert!(!drone.recalled(None, 6.0).is_grounded(&zones), "{record}");
+        let own = Stop::of_drone(&json!(Stops::default().stop_to_rewrite(&drone, 6.0).unwrap()), "1".to_owned());
+        let dated = Stops { own: Some(&own), ..Stops::default() }.applied_to(&drone).unwrap();
+        assert!(dated.is_grounded(&zones) && !dated.recalled(None, 6.0).is_grounded(&zones), "{record}");
     }
 }
 
@@ -104,14 +106,35 @@ fn a_recall_and_a_stop_keep_their_order_whatever_the_value_of_the_fleets_key() {
     let zones = rome();
     for value in [json!(false), json!(null), json!({"since": 1e300}), json!({"since": -1})] {
         let mut drone = Drone::new(1, &zones).recalled(None, 5.0);
+        let mut keys = StopKeys::default();
         for version in ["1", "2"] {
-            let stop = Stop::of_fleet(value.clone(), version.to_owned());
-            let stops = Stops::new(None, Some(&stop));
-            assert_eq!(stops.permission(&drone), Permission::Nothing, "{value}");
-            drone = stops.applied_to(&drone).unwrap();
-            assert!(drone.is_grounded(&zones) && drone.follows_fleet(Some(&stop.mark)), "{value}");
-            drone = drone.recalled(None, 5.0);
+            keys.fleet = Some(Stop::of_fleet(&value, version.to_owned()));
+            assert_eq!(keys.stops().permission(&drone), Permission::Nothing, "{value}");
+            drone = keys.stops().applied_to(&drone).unwrap();
+            assert!(drone.is_grounded(&zones), "{value}");
+            (drone, keys.lift) = (drone.recalled(None, 5.0), Some(keys.stops().lifted(5.0)));
+            let stops = keys.stops();
             assert_eq!((stops.permission(&drone), stops.applied_to(&drone)), (Permission::TakeOff, None), "{value}");
         }
+    }
+}
+
+#[test]
+fn no_write_of_the_record_lifts_a_stop_that_has_its_key() {
+    let keys = StopKeys { own: Some(Stop::of_drone(&json!({"since": 1}), "7".to_owned())), ..StopKeys::default() };
+    for forged in [
+        json!({}),
+        json!({"out_of_service": false, "seen_stop": "7"}),
+        json!({"out_of_service": {"since": 1, "fleet": true}}),
+        json!({"out_of_service": {"since": 1}, "resuming": true}),
+        json!({"out_of_service": {"since": 1}, "recall": {"since": 4e9}}),
+    ] {
+        let mut record = json!(Drone::new(1, &rome())).as_object().unwrap().clone();
+        record.extend(forged.as_object().unwrap().clone());
+        let drone = Drone::from_fields("drone-1", &record).unwrap();
+        assert_eq!(keys.stops().permission(&drone), Permission::Nothing, "{forged}");
+        keys.stops().apply(&mut record);
+        let marked = Drone::from_fields("drone-1", &record).unwrap();
+        assert!(marked.is_out_by_itself() && marked.permission() == Permission::Nothing, "{forged}");
     }
 }

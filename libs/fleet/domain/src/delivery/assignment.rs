@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Delivery, DeliveryStatus, OpenEntry, Outlook, TransitionError, WAITS_FOR_ITS_TIME};
+use crate::control::revision::Revision;
 use crate::lenient::{Lenient, Readable};
 
 /// An operator's latest request for a certain drone, and its outcome.
@@ -75,7 +76,7 @@ pub enum AssignmentRejection {
     Timeout,
     /// The parcel was picked up first.
     PickedUp,
-    /// The order was cancelled or has failed first.
+    /// The order has ended first.
     OrderEnded,
     /// A program that ignores requests has assigned another drone.
     Overridden,
@@ -88,6 +89,17 @@ impl AssignmentRequest {
     #[must_use]
     pub fn of(order: &Delivery) -> Option<Self> {
         Some(order.assignment_request.get()?.clone().settled(order))
+    }
+
+    /// What an operator sees who makes or withdraws a request for `order`.
+    #[must_use]
+    pub fn revision_of(order: &Delivery) -> Revision {
+        let request = order.assignment_request.get();
+        Revision {
+            // The time tells two requests apart that have the same number because of a restore.
+            id: request.map_or_default(|request| format!("{} {}", request.revision, request.requested_at)),
+            changed_at: request.map(|request| request.requested_at).into_iter().collect(),
+        }
     }
 
     /// The drone that it binds the order to, unless it was rejected or withdrawn.
@@ -242,7 +254,7 @@ impl AssignmentRequest {
         match holder {
             _ if !self.is_in_force() => self,
             Some(drone) if drone == self.drone_id => Self { state: Assigned, ..self },
-            _ if matches!(order.status, DeliveryStatus::Cancelled | DeliveryStatus::Failed) => {
+            _ if !(order.status.is_open() || is_picked_up && order.status == DeliveryStatus::Delivered) => {
                 self.rejected(OrderEnded, format!("the order has ended as {}", order.status.name()))
             }
             Some(drone) if self.releasing.is_none() => {

@@ -91,6 +91,11 @@ impl Decision {
     /// The record of `drone` after this decision; `None` if it stays the same. Its status tells drones that read the KV what to do.
     #[must_use]
     pub fn apply(&self, drone: &Drone) -> Option<Drone> {
+        let next = self.carried_out(drone);
+        next.as_ref().unwrap_or(drone).arrived_home().or(next)
+    }
+
+    fn carried_out(&self, drone: &Drone) -> Option<Drone> {
         let next = self.redirected(drone);
         let names_former_order = self.trouble.is_none()
             && (drone.condition().delivery_id()).is_some_and(|id| self.delivery_id.as_deref() != Some(id));

@@ -28,7 +28,7 @@ impl Drone {
             && matches!(self.status, DroneStatus::Idle | DroneStatus::Inactive)
             && self.wait_at().is_none()
             && !self.keeps_parcel();
-        !rests && self.marked(Some(OutOfService::default())).is_on_ground(zones)
+        !rests && Self { out_of_service: Some(OutOfService::default()), ..self.clone() }.is_on_ground(zones)
     }
 
     /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
@@ -64,12 +64,15 @@ impl Drone {
         !self.may_take_off() && self.is_on_ground(zones)
     }
 
-    /// Whether its silence is expected: it is out of service, and is on the ground or was told to land.
+    /// Whether its silence is expected: it is out of service, and is on the ground or was told to land. After a restore, a record
+    /// says nothing about that until the drone has reported again.
     #[must_use]
     pub fn may_be_switched_off(&self) -> bool {
         let is_stopped = self.out_of_service.is_some() && !self.may_take_off();
         let is_parked = || self.at_charge || self.was_told_to_land() || (self.self_reporting && self.has_not_flown());
-        is_stopped && self.landed().unwrap_or_else(is_parked)
+        let is_from_backup = |stop: &OutOfService| stop.restored && self.seen_at.is_none_or(|at| at < stop.since);
+        is_stopped
+            && (self.landed().unwrap_or_else(is_parked) || self.out_of_service.as_ref().is_some_and(is_from_backup))
     }
 
     /// Whether it is known to be on the ground. A real drone that does not say so may be hovering anywhere but at a charger.

@@ -170,6 +170,7 @@ impl Situation<'_> {
         }
         let mut choice = match order {
             _ if self.drone.is_grounded(self.zones) => self.stopped(order),
+            Some(order) if self.drone.awaits_check() && !unloads => self.after_restore(order),
             Some(order) => self.with_order(order, unloads),
             None => self.without_order(),
         };

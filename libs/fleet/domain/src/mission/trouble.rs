@@ -46,7 +46,7 @@ pub enum Reason {
     LowBattery,
     /// No full battery takes the parcel to its destination.
     OutOfRange,
-    /// An operator has stopped it. No goal has this reason.
+    /// It is stopped. A goal has this reason only after a restore, until an operator has checked the orders.
     OutOfService,
 }
 

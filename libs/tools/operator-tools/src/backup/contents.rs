@@ -26,8 +26,9 @@ const OWN_KEYS: [&str; 8] = [
     keys::FLEET_OUT_OF_SERVICE,
     domain::keys::ORDERS_READ,
 ];
-const OWN_PREFIXES: [&str; 5] = [
+const OWN_PREFIXES: [&str; 6] = [
     keys::DRONE_PREFIX,
+    keys::RECALL_PREFIX,
     domain::keys::STOP_PREFIX,
     keys::CHARGER_PREFIX,
     keys::DISPATCHER_PREFIX,

@@ -137,6 +137,11 @@ impl Backup {
         &self.header.services
     }
 
+    /// When the backup began, in Unix milliseconds.
+    pub(super) fn begun_at_ms(&self) -> u64 {
+        self.header.begun_at_ms
+    }
+
     pub(super) fn scope(&self) -> &Scope {
         &self.header.scope
     }

@@ -95,6 +95,10 @@ impl KvRestore {
         })
     }
 
+    pub(super) fn kv(&self) -> &Kv {
+        &self.kv
+    }
+
     /// Marks the scope as half restored.
     pub(super) async fn begin(&self) -> anyhow::Result<()> {
         let key = self.scope.mark_key();

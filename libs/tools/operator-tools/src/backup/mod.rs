@@ -9,6 +9,7 @@ mod contents;
 mod file;
 mod keys;
 mod pace;
+mod real_fleet;
 mod rescue;
 mod restore;
 mod save;

@@ -17,6 +17,7 @@ use snapshot::protocol::{Begin, Finish, Rows};
 
 use super::file::{Backup, Entry, ServicePage};
 use super::keys::{KvRestore, NotEmpty};
+use super::real_fleet;
 use super::rescue::RISKS;
 use super::scope::Scope;
 use super::streams::open_input;
@@ -35,6 +36,8 @@ struct Plan {
     scope: Scope,
     kv: Option<KvRestore>,
     services: BTreeMap<Service, Client>,
+    /// Whether it writes keys that decide where drones fly.
+    concerns_fleet: bool,
 }
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
@@ -42,14 +45,21 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     let plan = Plan::check(args).await;
     let mut plan = plan.with_context(|| format!("nothing was restored from {:?}", args.file))?;
     let written = plan.write(&mut progress).await;
-    written.context("the restore is incomplete; fix the cause and run it again")?;
+    let has_stopped_fleet = written.context("the restore is incomplete; fix the cause and run it again")?;
 
     let skipped = plan.kv.as_ref().map(KvRestore::skipped).unwrap_or_default();
     let without: String = plan.omitted(args).iter().map(|part| format!("; without {part}")).collect();
     screen::answer(&format!("restored {progress}{}{skipped}{without}\n", plan.scope.suffix()))?;
-    if !plan.scope.is_whole() {
-        return Ok(());
+    if plan.scope.is_whole() {
+        advise_on_start(args, &plan).await;
     }
+    if let Some(kv) = plan.kv.as_ref().filter(|_| has_stopped_fleet) {
+        screen::complain(&real_fleet::advice(kv.kv(), plan.backup.begun_at_ms()).await);
+    }
+    Ok(())
+}
+
+async fn advise_on_start(args: &Args, plan: &Plan) {
     screen::complain(&plan.backup.contents.not_included());
     if plan.kv.is_some()
         && let Err(error) = check_api_keys(args, &plan.backup).await
@@ -59,7 +69,6 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     if !plan.services.is_empty() {
         screen::complain("Start everything as usual, without FOR_RESTORE or --kv-only.");
     }
-    Ok(())
 }
 
 impl Plan {
@@ -67,7 +76,7 @@ impl Plan {
         let backup = Backup::verify(open_input(&args.file).await?)?;
         let scope = args.scope().unwrap_or_else(|| backup.scope().clone());
         args.check_parts(&scope)?;
-        check_covered(&backup, &scope)?;
+        let concerns_fleet = scope.is_whole() || check_covered(&backup, &scope)?;
         if args.includes(Part::Kv) {
             backup.contents.warnings(&scope).for_each(|warning| screen::complain(&warning));
             if backup.is_rescued() {
@@ -100,7 +109,7 @@ impl Plan {
                 None => {}
             }
         }
-        Ok(Self { backup, scope, kv, services })
+        Ok(Self { backup, scope, kv, services, concerns_fleet })
     }
 
     /// The parts of the file that `--parts` leaves out.
@@ -110,8 +119,13 @@ impl Plan {
         kv.into_iter().chain(services.map(ToString::to_string)).collect()
     }
 
-    async fn write(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
+    /// Returns whether it has stopped the fleet.
+    async fn write(&mut self, progress: &mut Progress) -> anyhow::Result<bool> {
         let backup = self.backup.id();
+        // Everything keeps running while a prefix is restored.
+        if !self.scope.is_whole() {
+            self.stop_real_fleet().await?;
+        }
         if let Some(kv) = &self.kv {
             kv.begin().await?;
         }
@@ -128,10 +142,21 @@ impl Plan {
                 Finish { backup: backup.clone(), rows: self.backup.contents.rows.get(service).copied().unwrap_or(0) };
             with_retries(|| client.finish(&finish)).await.context(*service)?;
         }
-        match &self.kv {
-            Some(kv) => kv.finish().await,
-            None => Ok(()),
+        // The mark of an unfinished restore still keeps the services from flying.
+        let has_stopped_fleet = self.stop_real_fleet().await?;
+        if let Some(kv) = &self.kv {
+            kv.finish().await?;
         }
+        Ok(has_stopped_fleet)
+    }
+
+    async fn stop_real_fleet(&self) -> anyhow::Result<bool> {
+        let Some(kv) = self.kv.as_ref().filter(|_| self.concerns_fleet) else {
+            return Ok(false);
+        };
+        let stopped = real_fleet::stop(kv.kv(), self.backup.begun_at_ms()).await;
+        stopped
+            .context("these keys decide where drones fly, so a real fleet must be stopped, which needs the role admin")
     }
 
     async fn write_rows(&self, progress: &mut Progress) -> anyhow::Result<()> {
@@ -151,18 +176,16 @@ impl Plan {
     }
 }
 
-/// Fails unless the backup has the keys of a prefix, and at least one.
-fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
-    if scope.is_whole() {
-        return Ok(());
-    }
+/// Fails unless the backup has the keys of a prefix, and at least one. Returns whether any of them concerns the fleet.
+fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<bool> {
     ensure!(backup.scope().covers(scope), "it is a backup of {} only, which does not cover {scope}", backup.scope());
     let (mut reader, mark_key) = (backup.read()?, scope.mark_key());
-    let (mut has_keys, mut has_orders) = (false, false);
+    let (mut has_keys, mut has_orders, mut concerns_fleet) = (false, false, false);
     while let Some(item) = reader.next_key(scope)? {
         if item.key != mark_key {
             has_keys = true;
             has_orders |= item.key.starts_with(DELIVERY_PREFIX);
+            concerns_fleet |= real_fleet::is_concerned(&item.key);
         }
     }
     ensure!(has_keys, "it has no key with {scope}");
@@ -172,7 +195,7 @@ fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
              Restore orders from a whole backup, without --prefix"
         ));
     }
-    Ok(())
+    Ok(concerns_fleet)
 }
 
 /// Names the parts that can be restored beside a KV that has data.

@@ -1,5 +1,6 @@
-//! `dronedispatch fleet`: takes drones out of service and back, recalls them, and ends orders after their pick-up.
+//! `dronedispatch fleet`: takes drones out of service and back, recalls them, and ends orders.
 
+mod lift;
 mod report;
 
 use std::process::ExitCode;
@@ -19,6 +20,7 @@ use service::auth::ClientArgs;
 use service::visible::visible_in_line;
 use tokio::time::{Instant, sleep};
 
+use self::lift::Seen;
 use self::report::{DroneState, Status};
 use crate::connection::{Connection, Effect, Lookup};
 use crate::gateway::{Gateway, Rejected};
@@ -33,7 +35,7 @@ const STOP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The path of the stop of the whole fleet.
 const FLEET: &str = "/fleet/out-of-service";
 
-/// Stop, resume or recall drones, or end an order after its pick-up
+/// Stop, resume or recall drones, or end an order
 ///
 /// See docs/fleet/fleet.md. A stop is retried for 20 s. Exit codes: 0 done; 1 rejected, not confirmed, or no response; 2 wrong arguments.
 #[derive(Debug, clap::Args)]
@@ -89,14 +91,14 @@ enum Action {
         #[arg(long, conflicts_with_all = ["charger", "parcel"])]
         cancel: bool,
     },
-    /// End an order whose parcel is on board, as failed, and free its drone
+    /// End an order and free its drone: as failed if its parcel is on board, or as delivered
     End {
         /// The order's id
         order: String,
         /// Reason, visible to the customer
         #[arg(long, value_name = "TEXT")]
         reason: Note,
-        /// End it as delivered, because the parcel was handed over by hand
+        /// End it as delivered, even before its pick-up: the parcel was handed over by hand, or has arrived since a restored backup
         #[arg(long)]
         delivered: bool,
     },
@@ -158,9 +160,15 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
     match action {
         Action::Status => args.print(&status(&api).await?, report::status),
         Action::Stop { target, reason } => args.print_service(target, &stop(&api, target, reason.as_deref()).await?),
-        Action::Resume { target } => args.print_service(target, &api.delete::<Value>(&target.path()).await?),
+        Action::Resume { target } => {
+            let seen = Seen::read(&api, &target.path()).await?;
+            let response = seen.request(&api, Method::DELETE, &target.path()).send().await?;
+            seen.name_lifted(false);
+            args.print_service(target, &response)
+        }
         Action::Recall { drone, cancel: true, .. } => {
-            args.print(&api.delete::<Value>(&recall_path(drone)).await?, report::drone)
+            let seen = Seen::read(&api, &stop_path(drone)).await?;
+            args.print(&seen.request(&api, Method::DELETE, &recall_path(drone)).send::<Value>().await?, report::drone)
         }
         Action::Recall { drone, charger, parcel, reason, .. } => {
             let request = RecallRequest {
@@ -168,7 +176,10 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
                 parcel: parcel.map(ParcelChoice::from),
                 reason: reason.clone(),
             };
-            args.print(&api.send::<Value>(Method::POST, &recall_path(drone), &request).await?, report::drone)
+            let seen = Seen::read(&api, &stop_path(drone)).await?;
+            let response: Value = seen.request(&api, Method::POST, &recall_path(drone)).json(&request).send().await?;
+            seen.name_lifted(true);
+            args.print(&response, report::drone)
         }
         Action::End { order, reason, delivered } => {
             let status = if *delivered { Ending::Delivered } else { Ending::Failed };
@@ -254,9 +265,12 @@ impl Args {
 
 impl Target {
     fn path(&self) -> String {
-        let of_drone = |id: &str| format!("/drones/{}/out-of-service", encode_key(id));
-        self.drone.as_deref().map_or_else(|| FLEET.to_owned(), of_drone)
+        self.drone.as_deref().map_or_else(|| FLEET.to_owned(), stop_path)
     }
+}
+
+fn stop_path(drone: &str) -> String {
+    format!("/drones/{}/out-of-service", encode_key(drone))
 }
 
 fn recall_path(drone: &str) -> String {

@@ -71,7 +71,7 @@ pub(super) fn drone(drone: &DroneState) -> String {
             Some(at) => format!("recalled to the charger at {:.5},{:.5}", at.lat, at.lon),
             None => "recalled to the nearest charger".to_owned(),
         });
-        if drone.out_of_service.as_ref().is_some_and(|stop| stop.since > recall.since) {
+        if drone.out_of_service.as_ref().is_some_and(|stop| stop.overrides(Some(recall))) {
             parts.push("unless the later stop holds it on the ground".to_owned());
         }
     }
@@ -86,6 +86,12 @@ pub(super) fn drone(drone: &DroneState) -> String {
 pub(super) fn order(order: &Delivery) -> String {
     let note = order.operator_note.as_deref().unwrap_or_default();
     line(&format!("order {}: {}: {note}", order.id, order.status.name()))
+}
+
+pub(super) fn lifted(stop: &OutOfService, is_recall: bool) -> String {
+    let whose = if stop.fleet { "fleet" } else { "drone" };
+    let extent = if is_recall { " for the flight to the charger" } else { "" };
+    visible_in_line(&format!("lifted{extent}: the {whose}'s stop {}", since_and_why(stop))).into_owned()
 }
 
 fn fleet_line(stop: Option<&OutOfService>) -> String {

@@ -12,10 +12,9 @@ use serde_json::Value;
 use service::secrets::hide_passwords;
 use slo::{Order, Spec};
 
-pub(crate) use self::request::Rejected;
-use self::request::Request;
 #[cfg(feature = "full")]
 pub(crate) use self::request::status_of;
+pub(crate) use self::request::{Rejected, Request};
 
 /// Where the routes of the distributor and the workflow service begin.
 pub(crate) const API_V1: &str = "/api/v1";

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use http_client::header::HeaderMap;
 use http_client::{Error, Method, StatusCode, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -102,17 +103,30 @@ impl<'a> Request<'a> {
 
     /// As [`Self::send`], with the status of the success.
     pub(crate) async fn send_for_status<T: DeserializeOwned>(self) -> anyhow::Result<(StatusCode, T)> {
-        let name = self.name.clone();
-        let (status, body) = self.status_and_bytes().await?;
-        let body = serde_json::from_slice(&body).with_context(|| format!("the response to {name} cannot be read"))?;
+        let (status, _, body) = self.parsed().await?;
         Ok((status, body))
     }
 
-    pub(super) async fn bytes(self) -> anyhow::Result<Vec<u8>> {
-        Ok(self.status_and_bytes().await?.1)
+    /// As [`Self::send`], with the `ETag` of the response.
+    pub(crate) async fn send_for_tag<T: DeserializeOwned>(self) -> anyhow::Result<(String, T)> {
+        let name = self.name.clone();
+        let (_, headers, body) = self.parsed().await?;
+        let tag = headers.get(header::ETAG).and_then(|tag| tag.to_str().ok());
+        Ok((tag.with_context(|| format!("the response to {name} has no ETag; upgrade the gateways"))?.to_owned(), body))
     }
 
-    async fn status_and_bytes(self) -> anyhow::Result<(StatusCode, Vec<u8>)> {
+    async fn parsed<T: DeserializeOwned>(self) -> anyhow::Result<(StatusCode, HeaderMap, T)> {
+        let name = self.name.clone();
+        let (status, headers, body) = self.response().await?;
+        let body = serde_json::from_slice(&body).with_context(|| format!("the response to {name} cannot be read"))?;
+        Ok((status, headers, body))
+    }
+
+    pub(super) async fn bytes(self) -> anyhow::Result<Vec<u8>> {
+        Ok(self.response().await?.2)
+    }
+
+    async fn response(self) -> anyhow::Result<(StatusCode, HeaderMap, Vec<u8>)> {
         let no_response = |error: Error| {
             let is_unknown = !self.is_read && matches!(error, Error::Timeout | Error::Broken(_));
             let outcome = if is_unknown { UNKNOWN_OUTCOME } else { "" };
@@ -124,10 +138,11 @@ impl<'a> Request<'a> {
                 screen::complain(&format!("warning: {}", String::from_utf8_lossy(warning.as_bytes())));
             }
         }
-        let (status, body) = (response.status(), response.bytes().await.map_err(no_response)?);
+        let (status, headers) = (response.status(), response.headers().clone());
+        let body = response.bytes().await.map_err(no_response)?;
         if !status.is_success() {
             bail!(Rejected::new(self.name, status, &body));
         }
-        Ok((status, body))
+        Ok((status, headers, body))
     }
 }

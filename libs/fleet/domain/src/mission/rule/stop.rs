@@ -35,4 +35,19 @@ impl Situation<'_> {
         };
         choice.without_take_off()
     }
+
+    /// A restored record may name an order that the drone has flown since. So it waits for an operator, in the air while it can.
+    pub(super) fn after_restore(&self, order: &Delivery) -> Choice {
+        if let Some(choice) = self.before_closure(None) {
+            return choice;
+        }
+        let is_landing = self.drone.is_sent_to_charge();
+        match self.nearest_charger() {
+            Ok(nearest) if !is_landing && self.may_hover(nearest) => {
+                Choice::interrupt(Action::Hold, Reason::OutOfService, task_of(order))
+            }
+            Ok(nearest) => Choice::charge_first(Reason::OutOfService, self.assigned_charger().unwrap_or(nearest.at)),
+            Err(reason) => self.stop(reason, task_of(order)),
+        }
+    }
 }

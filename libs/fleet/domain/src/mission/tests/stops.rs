@@ -1,6 +1,7 @@
 //! Drones that an operator has stopped.
 
 use super::{Flight, NOW, at};
+use crate::control::OutOfService;
 use crate::drone::DroneStatus;
 use crate::lenient::Lenient;
 use crate::mission::{Action, GoalAction, Reason};
@@ -41,8 +42,7 @@ fn the_later_of_a_stop_and_a_recall_decides_even_if_clocks_disagree() {
     for now in [NOW - 5.0, NOW + 5.0] {
         flight.drone = flight.drone.recalled(None, now).sent_home(at(0.0)).unwrap();
         assert_eq!(flight.report().waypoints, [at(0.0)]);
-        let stop = flight.drone.out_of_service.take().unwrap();
-        flight.drone.out_of_service = Some(stop.after(flight.drone.recall, now));
+        flight.drone = flight.drone.taken_out(None, now);
         assert_eq!((flight.report().waypoints, flight.drone.status), (vec![], DroneStatus::Idle));
     }
 }
@@ -91,6 +91,30 @@ fn a_stopped_drone_that_was_told_to_land_may_be_switched_off_moved_and_charged_s
         flight.drone.note_parking(&before, &flight.zones);
         assert_eq!(flight.report().waypoints, []);
     }
+}
+
+#[test]
+fn after_a_restore_no_drone_flies_its_order_or_is_lost_before_it_has_reported() {
+    for mut flight in [Flight::fetching(30.0, 10.0, &[0.0]), Flight::loaded(30.0, 10.0, &[0.0])] {
+        flight.drone.out_of_service = Some(OutOfService { since: NOW, reason: None, fleet: true, restored: true });
+        flight.drone.seen_at = Some(NOW - 1.0);
+        assert!(flight.drone.may_be_switched_off());
+        flight.drone.seen_at = Some(NOW + 1.0);
+        assert!(!flight.drone.may_be_switched_off());
+        let goal = flight.report();
+        assert_eq!((goal.action, goal.reason, goal.waypoints), (GoalAction::Hold, Some(Reason::OutOfService), vec![]));
+        assert_eq!(flight.fly(1.0), [GoalAction::Hold, GoalAction::Charge]);
+        assert_eq!(flight.drone.keeps_parcel(), flight.order.is_on_board());
+    }
+}
+
+#[test]
+fn a_recall_ends_at_the_charger_without_a_dispatcher() {
+    let mut flight = Flight::fetching(50.0, 10.0, &[0.0]);
+    flight.drone =
+        flight.drone.release("a").unwrap().taken_out(None, NOW).recalled(None, NOW).sent_home(at(0.0)).unwrap();
+    assert_eq!(flight.fly(1.0), [GoalAction::Charge]);
+    assert!(flight.drone.recall.is_none() && flight.drone.is_grounded(&flight.zones));
 }
 
 fn hold(flight: &mut Flight) {
