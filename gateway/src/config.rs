@@ -64,9 +64,9 @@ pub struct Config {
     #[command(flatten)]
     pub no_fly: NoFlyArgs,
 
-    /// Maximum weight of an order, kilograms; heavier ones get 422. Unlimited by default, with a warning above 100
-    #[arg(long, env = "MAX_WEIGHT_KG", value_parser = positive, value_name = "KG")]
-    pub max_weight_kg: Option<f64>,
+    /// Maximum weight of an order, kilograms; heavier ones get 422
+    #[arg(long, env = "MAX_WEIGHT_KG", default_value = "100", value_parser = positive, value_name = "KG")]
+    pub max_weight_kg: f64,
 
     /// Queue that announces accepted orders to the dispatcher
     #[arg(long, env = "DELIVERY_REQ_QUEUE", default_value = keys::DELIVERY_REQ_QUEUE, value_parser = NonEmptyStringValueParser::new(), value_name = "NAME",

@@ -26,6 +26,7 @@ RECEIVER = os.environ.get("RECEIVER", "")
 ADDRESSES = ("endpoint", "callback_url", "url", "API_WEBHOOK", "SLACK_INTEGRATION", "MOBILE_PUSH", "S3")  # fields with somebody whom our services call
 CHANNELS = "EMAIL API_WEBHOOK SLACK_INTEGRATION SFTP DASHBOARD_NOTIFICATION MOBILE_PUSH S3".split()
 SUBSCRIBERS_MAX = 1000
+WEIGHT_MAX_KG = 100  # the default of MAX_WEIGHT_KG
 MASK = "********"  # stands for a stored secret; Schemathesis takes it from responses
 DATA_TYPES = set()  # the names that were registered with a schema
 
@@ -55,6 +56,7 @@ def before_call(context, case, kwargs):
         headers.pop("If-Match", None)  # no made-up tag is the city's
     if case.path == "/deliveries":
         arrange_times(body)
+        limit_weight(body)
     if case.path.endswith(("/rotate", "/rotate-secret")) and case.body is None:
         case.body = []  # `null` counts as no body there, so another wrong type takes its place
     if case.path == "/api/v1/data-types":
@@ -94,6 +96,13 @@ def rename_conditions(value: object) -> None:
         value = list(value.values())
     for item in value if isinstance(value, list) else ():
         rename_conditions(item)
+
+
+def limit_weight(order):
+    """The limit is a setting, so the document does not state it."""
+    weight = order.get("weight")
+    if isinstance(weight, int | float) and weight > WEIGHT_MAX_KG:
+        order["weight"] = WEIGHT_MAX_KG
 
 
 def arrange_times(order: dict) -> None:

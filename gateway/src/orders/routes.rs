@@ -98,9 +98,8 @@ async fn create_delivery(
     orders.zones.catch_up_for(&order).await.inspect_err(|_| {
         orders.counters.unavailable.inc();
     })?;
-    let (reference, weight_limit) = (order.reference.clone(), orders.weight_limit);
+    let reference = order.reference.clone();
     let accepted = detached(async move { submit::submit(&orders, &sender, &order, key).await }).await?;
-    weight_limit.warn(accepted.record.weight, &warnings);
     if reference.is_some() && reference.as_ref() != accepted.record.reference.get() {
         warnings.add("reference is ignored: the Idempotency-Key belongs to an earlier order with another reference");
     }

@@ -61,26 +61,27 @@ async fn latencies_count_from_not_before() {
 }
 
 #[tokio::test]
-async fn a_heavy_order_gets_a_warning_or_is_rejected() {
-    let world = World::start().await;
-    assert_eq!(weigh(&world, 100.0).await, (201, vec![]));
-    let (status, warnings) = weigh(&world, 1_500.0).await;
-    assert!(status == 201 && warnings[0].starts_with("weight: 1500 kg is above 100 kg"), "{warnings:?}");
+async fn an_order_above_100_kg_is_rejected_unless_it_was_accepted_before() {
+    let world = World::prepared(&["--max-weight-kg", "2000"], |_| {}).await;
+    assert_eq!(weigh(&world, 2_000.0).await, (201, vec![]));
     let heavy = order_with("weight", 1_500);
-    assert_eq!(world.order_with_key("before", &heavy).await.0, 201);
+    let (_, first) = world.order_with_key("before", &heavy).await;
 
-    let world = World::on(world.stop().await, 1, &["--max-weight-kg", "250"]).await;
-    assert_eq!(weigh(&world, 250.0).await, (201, vec![]));
+    let world = World::on(world.stop().await, 1, &[]).await;
+    assert_eq!(weigh(&world, 100.0).await, (201, vec![]));
+    assert_eq!(weigh(&world, 100.5).await.0, 422);
     let (status, error) = world.order_with_key("after", &heavy).await;
     assert_eq!((status, &error["field"]), (422, &json!("weight")));
-    assert_eq!(error["detail"], "weight: got 1500; expected at most 250 kg (MAX_WEIGHT_KG)");
-    assert_eq!(world.order_with_key("before", &heavy).await.0, 200);
+    let expected = "weight: got 1500; expected at most 100 kg (MAX_WEIGHT_KG). The unit is kilograms, not grams";
+    assert_eq!(error["detail"], expected);
+    let (status, again) = world.order_with_key("before", &heavy).await;
+    assert_eq!((status, &again["id"]), (200, &first["id"]));
+    assert_eq!(world.order_with_key("before", &order_with("weight", 1_600)).await.0, 422);
 }
 
 #[test]
-fn the_weight_limit_is_unset_or_above_zero() {
+fn the_weight_limit_is_above_zero() {
     let parse = |flags: &[&str]| service::settings::try_parse_from::<gateway::Config>(["gateway"].iter().chain(flags));
-    assert_eq!(parse(&[]).unwrap().max_weight_kg, None);
     for bad in ["0", "NaN", "5kg"] {
         assert!(parse(&["--max-weight-kg", bad]).is_err(), "{bad}");
     }
