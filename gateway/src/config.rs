@@ -9,7 +9,7 @@ use clap::builder::NonEmptyStringValueParser;
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::energy::EnergyModel;
 use domain::keys;
-use domain::no_fly::NoFlyArgs;
+use domain::no_fly::{NoFlyArgs, SetBy};
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, MAX_GRID_SIDE, ZonesConfig, ZonesError};
 use service::origin_check::DoorArgs;
 use service::program::Program;
@@ -224,7 +224,7 @@ impl Config {
     /// When they do not fit together.
     pub fn zones(&self) -> Result<ZonesConfig, SettingError> {
         let grid = ZonesConfig::rome(self.grid_rows, self.grid_cols);
-        let zones = grid.and_then(|grid| grid.with_no_fly(self.no_fly.no_fly_zones.clone()));
+        let zones = grid.and_then(|grid| grid.with_no_fly(self.no_fly.no_fly_zones.set_by(SetBy::Setting)));
         zones.map_err(|error| match error {
             ZonesError::NoFly(error) => SettingError::new(
                 "NO_FLY_ZONES (--no-fly-zones)",

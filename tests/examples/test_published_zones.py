@@ -56,5 +56,6 @@ def test_a_city_that_lacks_the_airport_and_a_removal_get_warnings(town: Town) ->
     for change in (SET_HANGAR, ADD_FIRE):
         town.system.put_key("zones_config", released)
         assert "Warning: Routes can leave" in city(town, *change)
-    [warning] = town.system.call("PUT", "/zones", {"no_fly": released["no_fly"]})["warnings"]
-    assert 'removed or changed ("Fire")' in warning
+    assert town.system.call("PUT", "/zones", {"no_fly": released["no_fly"]})["no_fly_zones"] == 2
+    warnings = town.system.call("PUT", "/zones", released)["warnings"]
+    assert any('removed or changed ("Fire")' in warning for warning in warnings)

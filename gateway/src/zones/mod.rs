@@ -3,7 +3,7 @@
 //! The copy in the KV is authoritative. When it is missing, it is created from the settings; when it cannot be used, it is left
 //! as it is and the last valid one is used (see [`city_store`]).
 //!
-//! - `routes`: `/zones`; `replace`: stores a new city
+//! - `routes`: `/zones`; `replace`: stores a new city; `setting`: applies a changed `NO_FLY_ZONES`
 //! - `loops`: following the KV, and removing old chunks; `logging`: logs which settings a stored city overrides
 
 use std::sync::Arc;
@@ -29,6 +29,7 @@ mod logging;
 mod loops;
 mod replace;
 mod routes;
+mod setting;
 
 pub(crate) use loops::start;
 pub(crate) use routes::routes;
@@ -59,6 +60,8 @@ pub(crate) struct Zones {
     /// When the loop last read the KV; `None` after a failure.
     kv_checked_at: watch::Sender<Option<Instant>>,
     uploads: Semaphore,
+    /// Changes only while `follower` is locked.
+    setting: parking_lot::Mutex<setting::Progress>,
 }
 
 struct Current {
@@ -82,6 +85,7 @@ impl Zones {
             wake: Notify::new(),
             kv_checked_at: watch::Sender::new(None),
             uploads: Semaphore::new(UPLOADS_MAX),
+            setting: parking_lot::Mutex::new(setting::Progress::Due),
         }
     }
 
@@ -170,6 +174,9 @@ impl Zones {
         let mut follower = self.follower.lock().await;
         prepare(&mut follower);
         let outcome = self.read_or_create(&mut follower).await;
+        if outcome.is_ok() {
+            self.apply_setting(&mut follower).await;
+        }
         let current = self.publish(follower.snapshot());
         outcome.map(|()| current)
     }

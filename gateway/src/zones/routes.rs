@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use city_file::{Options, Report, Source, Warning};
+use city_file::{Note, Options, Report, Source, Warning};
 use city_store::{Follower, Status};
 use domain::city::NAME_MAX_CHARS;
 use domain::zones::ZonesConfig;
@@ -81,7 +81,7 @@ pub(crate) fn routes() -> [Route<Arc<Zones>>; 4] {
             .effect(Effect::Bulk)
             .doc("setZones", "Set the city")
             .description(
-                "What the documents do not have, such as the area, is kept. With the document `{\"add\": true}` their zones are added \
+                "What the documents do not have, such as the area, is kept, and so are zones that were added. With the document `{\"add\": true}` their zones are added \
                  to the present ones, and `{\"remove\": [NAME]}` removes single zones. The response warns if zones are removed, \
                  or if routes can leave the region whose zones the city knows. The body may be compressed with gzip. \
                  City files may have foreign properties.",
@@ -150,7 +150,7 @@ async fn set(
 ) -> Result<Json<Report>, ApiError> {
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
     body_text(BodyFormat::of(&headers), &[], CITY_BODY.max_bytes)?;
-    let options = Options { name: query.name, now: (zones.clock)() };
+    let options = Options { name: query.name, now: (zones.clock)(), ..Options::default() };
     let change = Change { is_dry_run: query.dry_run, is_reset: false, headers };
     let (report, findings) = detached(async move { upload(&zones, &change, body, options).await }).await?;
     for Warning { message, .. } in findings {
@@ -200,13 +200,19 @@ fn rejection(error: &city_file::Error) -> ApiError {
 async fn reset(
     State(zones): State<Arc<Zones>>,
     Query(query): Query<ResetQuery>,
+    warnings: Warnings,
     headers: HeaderMap,
 ) -> Result<Json<Status>, ApiError> {
     let change = Change { is_dry_run: query.dry_run, is_reset: true, headers };
-    detached(async move {
+    let (status, lost) = detached(async move {
         let configured = zones.configured.clone();
-        zones.replace(&change, move |_| Ok((configured.clone(), ()))).await?;
-        Ok(Json(zones.status(&zones.current().snapshot)))
+        let make = move |current: &ZonesConfig| Ok((configured.clone(), Note::of_lost_zones(current, &configured)));
+        let lost = zones.replace(&change, make).await?;
+        Ok((zones.status(&zones.current().snapshot), lost))
     })
-    .await
+    .await?;
+    if let Some(lost) = lost {
+        warnings.add(format!("No-fly zones are removed ({} in all), among them {}", lost.count, lost.items[0]));
+    }
+    Ok(Json(status))
 }

@@ -259,3 +259,64 @@ async fn orders_get_503_until_the_city_is_read() {
     let (status, body) = world.post_text(order_in_bern().to_string()).await;
     assert!(status == 503 && body.get("outcome").is_none(), "{body}");
 }
+
+/// A value of `NO_FLY_ZONES`: a triangle in Rome that begins at this latitude.
+fn setting(lat: f64) -> String {
+    format!("--no-fly-zones={lat},12.47 {lat},12.49 41.97,12.48")
+}
+
+/// The first latitude and the `set_by` of each stored zone.
+fn stored_zones(world: &World) -> Value {
+    let city = world.kv.value("zones_config").unwrap();
+    let zones = city["no_fly"].as_array().into_iter().flatten();
+    zones.map(|zone| json!([zone["vertices"][0]["lat"], zone["set_by"]])).collect()
+}
+
+fn triangle(lat: f64) -> Value {
+    let corners = [(lat, 12.47), (lat, 12.49), (41.97, 12.48)];
+    json!({"vertices": corners.map(|(lat, lon)| json!({"lat": lat, "lon": lon}))})
+}
+
+#[tokio::test]
+async fn a_changed_setting_replaces_only_its_own_zones() {
+    let world = World::prepared(&[&setting(41.81)], |_| {}).await;
+    assert_eq!(send(put(&world, "", &json!({"no_fly": [triangle(41.85)], "add": true}))).await.0, 200);
+    assert_eq!(send(put(&world, "", &json!({"no_fly": [triangle(41.87)]}))).await.0, 200);
+    assert_eq!(stored_zones(&world), json!([[41.87, "files"], [41.81, "setting"], [41.85, "add"]]));
+
+    let world = World::on(world.stop().await, 2, &[&setting(41.83)]).await;
+    let changed = json!([[41.87, "files"], [41.85, "add"], [41.83, "setting"]]);
+    assert_eq!(stored_zones(&world), changed);
+    let world = World::on(world.stop().await, 1, &[]).await;
+    assert_eq!(stored_zones(&world), changed, "a start without the variable removes nothing");
+
+    let world = World::on(world.stop().await, 1, &[&setting(41.83)]).await;
+    assert_eq!(send(put(&world, "", &json!({"remove": {"at": {"lat": 41.835, "lon": 12.48}}}))).await.0, 200);
+    let world = World::on(world.stop().await, 1, &[&setting(41.83)]).await;
+    assert_eq!(stored_zones(&world), json!([[41.87, "files"], [41.85, "add"]]), "the value has not changed");
+    assert!(world.delete("/zones").await.1["warnings"].to_string().contains("zones are removed (2 in all)"));
+}
+
+#[tokio::test]
+async fn the_setting_keeps_the_zones_of_a_city_that_has_no_record_of_them() {
+    let mut released = json!(domain::zones::ZonesConfig::rome(2, 2).unwrap());
+    released["no_fly"] = json!([triangle(41.81), triangle(41.85)]);
+    let both = format!("{}; 41.83,12.47 41.83,12.49 41.84,12.48", setting(41.81));
+    let world = World::prepared(&[&both], |kv| kv.set("zones_config", &released)).await;
+    assert_eq!(stored_zones(&world), json!([[41.85, null], [41.81, "setting"], [41.83, "setting"]]));
+}
+
+#[tokio::test]
+async fn gateways_with_different_settings_do_not_take_turns() {
+    let first = World::prepared(&[&setting(41.81)], |_| {}).await;
+    let mut second = World::on(FakeKv::start().await, 0, &[&setting(41.83)]).await;
+    second.kv.url.clone_from(&first.kv.url);
+    second.add_gateway().await;
+    let expected = json!([[41.83, "setting"]]);
+    first.until("the later value is applied", async || stored_zones(&first) == expected).await;
+    // Each of these requests makes the first gateway refresh its city.
+    for _ in 0..3 {
+        assert_eq!(first.get("/zones/status").await.0, 200);
+        assert_eq!(stored_zones(&first), expected);
+    }
+}

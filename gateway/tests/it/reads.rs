@@ -101,7 +101,8 @@ async fn no_fly_zones_are_stored_with_the_grid_and_shown() {
     let flags = ["--no-fly-zones", "41.88,12.47 41.88,12.49 41.90,12.48"];
     let world = World::prepared(&flags, |_| {}).await;
     let corner = |lat, lon| json!({"lat": lat, "lon": lon});
-    let no_fly = json!([{"vertices": [corner(41.88, 12.47), corner(41.88, 12.49), corner(41.90, 12.48)]}]);
+    let no_fly =
+        json!([{"vertices": [corner(41.88, 12.47), corner(41.88, 12.49), corner(41.90, 12.48)], "set_by": "setting"}]);
     assert_eq!(world.get("/zones").await.1["no_fly"], no_fly);
     let mut stored = world.kv.value("zones_config").unwrap();
     assert_eq!(stored["no_fly"], no_fly);

@@ -5,7 +5,7 @@ use std::f64::consts::{FRAC_PI_2, TAU};
 use city_file::{Options, Source};
 use domain::city::{Charger, City, Outline};
 use domain::geo::{Bounds, Plane, Point};
-use domain::no_fly::{LEAD_SEC, NoFly, NoFlyZone, Period};
+use domain::no_fly::{LEAD_SEC, NoFly, NoFlyZone, Period, SetBy};
 use domain::zones::ZonesConfig;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -103,6 +103,9 @@ pub(super) fn publish_airport(sim: &mut Simulation) {
     let airport = rectangle(shifted(edge, 0.0, (1.7, 0.0)), 1.0, 0.5);
     let fire = rectangle(shifted(edge, 0.0, (-1.5, 0.0)), 2.5, 0.1);
     if sim.mutant != Some(Mutant::ForgetsOuterZones) {
+        // As zones of files, the present ones make way for the airport.
+        let of_files = sim.world.zones.no_fly.set_by(SetBy::Files);
+        sim.world.zones = sim.world.zones.clone().with_airspace(of_files);
         load(sim, &json!({"no_fly": [airport]}));
     }
     load(sim, &json!({"add": true, "no_fly": [fire]}));
@@ -111,7 +114,7 @@ pub(super) fn publish_airport(sim: &mut Simulation) {
 
 fn load(sim: &mut Simulation, document: &Value) {
     let source = Source { name: "zones.json".to_owned(), text: document.to_string() };
-    let options = Options { name: None, now: sim.world.now() };
+    let options = Options { now: sim.world.now(), ..Options::default() };
     sim.world.zones = city_file::read(&[source], &sim.world.zones, &options, 2.0).unwrap().city;
     sim.store_city();
 }

@@ -101,6 +101,17 @@ pub enum Reason {
     /// Two chargers at one place.
     #[error("this charger is at the same place as {0}; expected one charger with the slots of both")]
     ChargerTwice(Place),
+    /// A zone that cannot be read, and may concern the area.
+    #[error(
+        "{cause}. This zone may be in or near the area: correct it, or if you may fly there, leave it out with --except {label:?} or \
+         the document {{\"except\": [{label:?}]}}"
+    )]
+    UnreadableZone {
+        /// Why it cannot be read.
+        cause: Box<Self>,
+        /// The entry of `except` that selects it.
+        label: String,
+    },
     /// Any other rule of a city.
     #[error(transparent)]
     City(ZonesError),
@@ -110,13 +121,17 @@ impl Reason {
     pub(crate) fn at(self, place: &Place) -> Error {
         Error { place: place.clone(), reason: Box::new(self) }
     }
+
+    fn cause(&self) -> &Self {
+        if let Self::UnreadableZone { cause, .. } = self { cause } else { self }
+    }
 }
 
 impl Error {
     /// Whether a limit on size is exceeded.
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        matches!(*self.reason, Reason::Limit { .. })
+        matches!(self.reason.cause(), Reason::Limit { .. })
     }
 
     /// Whether a file is not JSON at all.
@@ -128,7 +143,7 @@ impl Error {
     /// The path of the feature or value at fault within its file, such as `features[3].properties.slots`.
     #[must_use]
     pub fn field(&self) -> Option<String> {
-        let within = match &*self.reason {
+        let within = match self.reason.cause() {
             Reason::Value { field, .. } => field.as_str(),
             _ => "",
         };

@@ -3,7 +3,8 @@
 //! - What cannot be represented errs on the safe side: a zone only grows, in space and in time.
 //! - Whatever is left out, assumed or widened is in the [`Report`]. An [`Error`] names file, feature and reason.
 //! - Zones are kept as far out as a route can go. A change that removes zones, or lets routes go farther, gets a warning.
-//! - A zone that cannot be read rejects its file only if it may concern the area.
+//! - A zone that cannot be read rejects its file if it may concern the area, unless `except` names it.
+//! - New zones replace only those that came from files.
 //! - The work is bounded by [`BYTES_MAX`], [`FEATURES_MAX`] and [`CORNERS_MAX`]. There is no I/O and no clock.
 //!
 //! `parse` turns documents into the features of `parsed`. `build` decides what the area is, and makes the city.
@@ -18,6 +19,7 @@ mod report;
 mod shape;
 mod source;
 
+use domain::no_fly::NoFlyZone;
 use domain::zones::ZonesConfig;
 
 use crate::build::Detour;
@@ -48,6 +50,8 @@ pub struct Options {
     pub name: Option<String>,
     /// The present time, Unix seconds. Zones that ended earlier are left out.
     pub now: f64,
+    /// For files with `replace`, which take nothing from the current city: the zones of an earlier one. Those that came from no files stay.
+    pub earlier_zones: Vec<NoFlyZone>,
 }
 
 /// A checked city, and how it was read.

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use domain::city::{Charger, Outline};
 use domain::geo::{Bounds, Point};
-use domain::no_fly::Period;
+use domain::no_fly::{Period, SetBy};
 use domain::zones::ZonesConfig;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Error;
-use crate::place::Place;
+use crate::error::{Error, Reason};
+use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Notes};
+use crate::shape::box_around;
 
 /// The purpose of a feature, or of a whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +44,8 @@ pub(crate) struct Surface {
     /// Thin polygons around its rings without a surface. They count for a zone, and not for the area.
     pub(crate) slivers: Vec<Outline>,
     pub(crate) valid: Vec<Period>,
+    /// As a saved or the current city has recorded it.
+    pub(crate) set_by: Option<SetBy>,
     /// Other names by which `except` can select it.
     pub(crate) labels: Vec<String>,
     /// A geozone that restricts nobody.
@@ -61,15 +64,54 @@ impl Surface {
     }
 }
 
-/// An invalid feature whose rough location is known.
+/// An invalid feature.
 #[derive(Debug)]
 pub(crate) struct Broken {
-    /// A box around all that it may cover.
+    /// A box around all that it may cover. A zone that may be anywhere has no outline.
     pub(crate) extent: Surface,
     pub(crate) error: Error,
     /// It has fewer than three different corners.
     pub(crate) is_flat: bool,
+    /// The entry of `except` that selects it, and as few other zones as possible.
+    pub(crate) label: String,
 }
+
+impl Broken {
+    /// The radius that is assumed if a circle's own is missing or unreadable: twice a usual airport zone.
+    pub(crate) const UNKNOWN_RADIUS_M: f64 = 10_000.0;
+
+    pub(crate) fn new(mut extent: Surface, identifier: Option<String>, error: Error, is_flat: bool) -> Self {
+        // Only a broken zone answers to its position, so that a file in another order cannot lose a sound one.
+        let place = &extent.place;
+        let position = if place.path.is_empty() { place.file.to_string() } else { place.path.clone() };
+        let mut names = identifier.into_iter().chain(place.name.clone());
+        let label = names.find(|name| excerpt(name) == *name).unwrap_or_else(|| position.clone());
+        extent.labels.push(position);
+        Self { extent, error, is_flat, label }
+    }
+
+    /// A point among zones, which may stand for a circle.
+    pub(crate) fn of_point(point: ChargerCandidate) -> Self {
+        let reason = Reason::Value {
+            field: "properties.radius".to_owned(),
+            got: "missing".to_owned(),
+            expected: POINT_AMONG_ZONES,
+        };
+        let error = reason.at(&point.place);
+        let extent = Surface {
+            place: point.place,
+            document: point.document,
+            role: Some(Role::Zone),
+            outlines: vec![box_around(&[point.charger.pos], Self::UNKNOWN_RADIUS_M / 1_000.0)],
+            ..Surface::default()
+        };
+        Self::new(extent, None, error, false)
+    }
+}
+
+/// What a point among zones needs.
+pub(crate) const POINT_AMONG_ZONES: &str =
+    "the radius of this zone in metres, such as \"radius\": 150, or chargers in a file given as --chargers";
 
 /// A point that may become a charger.
 #[derive(Debug)]
@@ -173,8 +215,8 @@ pub(crate) struct Parsed {
     pub(crate) surfaces: Vec<Surface>,
     pub(crate) broken: Vec<Broken>,
     pub(crate) chargers: Vec<ChargerCandidate>,
-    /// Points among zones that have no radius.
-    pub(crate) markers: Vec<(Place, Vec<Point>)>,
+    /// Features without a role or a usable shape, such as lines. In a file of zones they are broken zones, and elsewhere nothing.
+    pub(crate) strays: Vec<Broken>,
     pub(crate) settings: Settings,
     /// Files with an end of validity, and that time in Unix seconds.
     pub(crate) ends: Vec<(Place, f64)>,

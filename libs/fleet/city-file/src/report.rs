@@ -118,7 +118,7 @@ impl NoteKind {
         match self {
             Self::AreaChosen => "Taken as the area, as no polygon has the property \"kind\": \"area\"",
             Self::ZoneAssumed => "Taken as no-fly zones, as they have no known \"kind\"",
-            Self::Kept => "Kept from the current city, as the files have none",
+            Self::Kept => "Kept from the current city",
             Self::Removed => "Removed from the current city, or changed",
             Self::NoChargers => "No chargers are given, so drones charge at these points of the grid",
             Self::ChargerOutside => "Chargers outside the area, which are still used",
@@ -153,7 +153,7 @@ impl NoteKind {
             Self::HeightUnknown => "Zones whose lower limit cannot be compared with the ceiling, so they are closed",
             Self::BrokenSkipped => "Features that cannot be read and do not affect the area, left out",
             Self::Repaired => "Zones with an irregular geometry, read in the way that closes more",
-            Self::NoGeometry => "Features without coordinates or a radius, left out, so drones do not avoid them",
+            Self::NoGeometry => "Features without coordinates, left out",
             Self::FarCharger => "Chargers far outside the area, left out",
         }
     }
@@ -244,11 +244,11 @@ impl Notes {
 }
 
 impl Note {
-    /// The zones of `old` that `new` lacks, if any. The last come first, as those were added singly and are in no file.
+    /// The zones of `old` that `new` lacks, if any. The last come first, as those may have been added singly and be in no file.
     #[must_use]
     pub fn of_lost_zones(old: &ZonesConfig, new: &ZonesConfig) -> Option<Self> {
         let mut notes = Notes::default();
-        for zone in old.no_fly.zones().iter().rev().filter(|zone| !new.no_fly.zones().contains(zone)) {
+        for zone in old.no_fly.zones().iter().rev().filter(|zone| !new.no_fly.has(zone)) {
             let name = crate::place::excerpt(zone.name.as_deref().unwrap_or("(no name)"));
             notes.add(NoteKind::Removed, format_args!("the no-fly zone \"{name}\""));
         }

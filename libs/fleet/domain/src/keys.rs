@@ -8,6 +8,9 @@ pub const ZONES_CONFIG: &str = "zones_config";
 /// Key of the last value of [`ZONES_CONFIG`] that could be used.
 pub const ZONES_FALLBACK: &str = "zones_fallback";
 
+/// Key of a checksum of the `NO_FLY_ZONES` that a gateway applied last.
+pub const ZONES_SETTING: &str = "zones_setting";
+
 /// Prefix of the chunks of a large city. It sorts after the two keys that refer to chunks, so a backup never reads a reference to
 /// chunks that were written behind it.
 pub const ZONES_GEOMETRY_PREFIX: &str = "zones_geometry:";

@@ -10,7 +10,7 @@ use super::area::Site;
 use super::region::CHARGER_OUTSIDE_MAX_KM;
 use super::{check_exchanged, of_current};
 use crate::error::{Error, Reason};
-use crate::parsed::{ChargerCandidate, Parsed, Role};
+use crate::parsed::{Broken, ChargerCandidate, Parsed, Role};
 use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Notes};
 use crate::shape::Shape;
@@ -23,28 +23,33 @@ pub(super) fn drop_from_zone_files(parsed: &mut Parsed) {
         .chain(parsed.chargers.iter().map(|candidate| candidate.document))
         .any(|document| !is_of_zones(&document))
     {
-        drop_assumed(parsed, BTreeSet::new());
+        let documents = of_zones(parsed, BTreeSet::new());
+        drop_assumed(parsed, &documents);
     }
 }
 
-/// Runs after the area is chosen. A point among zones marks a helipad or a mast, where no drone may be sent.
+/// Runs after the area is chosen. A point or a line among zones marks a helipad or a power line, so it is a zone that lacks its extent.
 pub(super) fn drop_among_zones(parsed: &mut Parsed) {
-    let with_polygons = parsed.surfaces.iter().map(|part| part.document).collect();
-    drop_assumed(parsed, with_polygons);
+    let documents = of_zones(parsed, parsed.surfaces.iter().map(|part| part.document).collect());
+    drop_assumed(parsed, &documents);
+    let strays = parsed.strays.extract_if(.., |stray| documents.contains(&stray.extent.document));
+    parsed.broken.extend(strays);
 }
 
-/// Drops the unlabelled points of `documents` and of those named after zones, unless they also hold the area.
-fn drop_assumed(parsed: &mut Parsed, mut documents: BTreeSet<usize>) {
+/// `documents` and those named after zones, without those that hold the area.
+fn of_zones(parsed: &Parsed, mut documents: BTreeSet<usize>) -> BTreeSet<usize> {
     documents
         .extend((0..parsed.documents.len()).filter(|document| parsed.documents[*document].role == Some(Role::Zone)));
     for part in parsed.surfaces.iter().filter(|part| part.role == Some(Role::Area)) {
         documents.remove(&part.document);
     }
-    for candidate in
-        parsed.chargers.extract_if(.., |candidate| candidate.is_assumed && documents.contains(&candidate.document))
-    {
-        parsed.markers.push((candidate.place, vec![candidate.charger.pos]));
-    }
+    documents
+}
+
+/// Turns the unlabelled points of `documents` into broken zones.
+fn drop_assumed(parsed: &mut Parsed, documents: &BTreeSet<usize>) {
+    let points = parsed.chargers.extract_if(.., |point| point.is_assumed && documents.contains(&point.document));
+    parsed.broken.extend(points.map(Broken::of_point));
 }
 
 /// A file that is declared to hold chargers may hold those of other cities too.

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use domain::geo::Point;
-use domain::no_fly::NoFlyZone;
+use domain::no_fly::{NoFlyZone, SetBy};
 use domain::zones::ZonesConfig;
 
 use super::known::Coverage;
 use super::of_current;
 use super::region::Detour;
 use super::zones::{self, Selection};
+use crate::Options;
 use crate::error::{Error, Reason};
 use crate::parsed::{Parsed, Removal, Role};
 use crate::place::{Place, excerpt};
@@ -20,7 +21,12 @@ use crate::shape::{Shape, grown, outline_of};
 const SUGGESTED_MAX: usize = 10;
 
 /// The zones of the city after the edit.
-pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour: Detour) -> Result<Selection, Error> {
+pub(super) fn zones(
+    parsed: &mut Parsed,
+    current: &ZonesConfig,
+    options: &Options,
+    detour: Detour,
+) -> Result<Selection, Error> {
     check_only_zones(parsed)?;
     let (present, removals) = (current.no_fly.zones(), &parsed.settings.remove);
     // Not an error: a request may be repeated after it has taken effect.
@@ -40,14 +46,16 @@ pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour
         zone.place.name = parsed.settings.zone_name.clone().or(zone.place.name.take());
     }
     let stops: Vec<Point> = current.charge_points().collect();
-    let Selection { zones: added, coverage } = zones::select(parsed, current, &area, &stops, now, detour)?;
+    let Selection { zones: added, coverage } = zones::select(parsed, current, &area, &stops, options, detour)?;
     if added.is_empty() {
         // A success would suggest that the airspace is now closed.
         let got = format!("without effect ({})", parsed.notes.omissions());
         return Err(invalid("add", got, "a zone in or near the area that applies now or later"));
     }
     for (place, zone) in added {
-        if all.iter().any(|(_, other)| *other == zone) {
+        if let Some((_, present)) = all.iter_mut().find(|(_, other)| other.is_same(&zone)) {
+            // From now on it stays when its file drops it.
+            present.set_by = Some(SetBy::Add);
             parsed.notes.add(NoteKind::AlreadyPresent, &place);
         } else {
             parsed.notes.add(NoteKind::Added, &place);
@@ -64,11 +72,7 @@ fn check_only_zones(parsed: &Parsed) -> Result<(), Error> {
         ("chargers", settings.lists_chargers || !parsed.chargers.is_empty()),
         (
             "zones, but without add",
-            !settings.add
-                && (settings.lists_zones
-                    || !parsed.surfaces.is_empty()
-                    || !parsed.broken.is_empty()
-                    || !parsed.markers.is_empty()),
+            !settings.add && (settings.lists_zones || !parsed.surfaces.is_empty() || !parsed.broken.is_empty()),
         ),
         ("replace", settings.replace),
         ("a grid", settings.rows.or(settings.cols).is_some()),

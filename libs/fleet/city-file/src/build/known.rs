@@ -73,9 +73,11 @@ pub(super) fn record(
 pub(crate) fn completes(city: &ZonesConfig, stored: &ZonesConfig) -> bool {
     let (frame, known) = (Shape::area_of(stored).frame, known_region(stored));
     let (zones, present) = (city.no_fly.zones(), stored.no_fly.zones());
-    let is_expected = |zone: &&NoFlyZone| frame.rect(&outline_of(zone)).intersects(&known) || present.contains(zone);
+    let is_expected = |zone: &&NoFlyZone| frame.rect(&outline_of(zone)).intersects(&known) || stored.no_fly.has(zone);
     let rest = |city: &ZonesConfig| city.clone().with_airspace(NoFly::default()).with_no_fly_known_within(None);
-    zones.iter().filter(is_expected).eq(present) && rest(city) == rest(stored)
+    let expected: Vec<_> = zones.iter().filter(is_expected).collect();
+    let has_same_zones = expected.len() == present.len() && expected.iter().zip(present).all(|(a, b)| a.is_same(b));
+    has_same_zones && rest(city) == rest(stored)
 }
 
 /// The known region of `city`, in the frame of its area.

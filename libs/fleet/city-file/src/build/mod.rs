@@ -46,7 +46,7 @@ pub(crate) fn city(
     detour: Detour,
 ) -> Result<Import, Error> {
     let make = if parsed.settings.is_edit() { edited } else { described };
-    let (mut city, origins, coverage) = make(&mut parsed, current, options.now, detour)?;
+    let (mut city, origins, coverage) = make(&mut parsed, current, options, detour)?;
     let name = options.name.clone().or(city.name);
     city.name = name.map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
     let city = city
@@ -69,11 +69,11 @@ pub(crate) fn city(
 fn edited(
     parsed: &mut Parsed,
     current: &ZonesConfig,
-    now: f64,
+    options: &Options,
     detour: Detour,
 ) -> Result<(ZonesConfig, Origins, Coverage), Error> {
     chargers::drop_among_zones(parsed);
-    let selection = edit::zones(parsed, current, now, detour)?;
+    let selection = edit::zones(parsed, current, options, detour)?;
     let (places, zones) = selection.zones.into_iter().unzip();
     let chargers = current.chargers.iter().enumerate();
     let origins = Origins {
@@ -90,7 +90,7 @@ fn edited(
 fn described(
     parsed: &mut Parsed,
     current: &ZonesConfig,
-    now: f64,
+    options: &Options,
     detour: Detour,
 ) -> Result<(ZonesConfig, Origins, Coverage), Error> {
     chargers::drop_from_zone_files(parsed);
@@ -101,7 +101,7 @@ fn described(
     let (charger_places, chargers): (Vec<_>, Vec<_>) =
         chargers::select(parsed, current, &site, &shape)?.into_iter().unzip();
     let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
-    let selection = zones::select(parsed, current, &shape, &stops, now, detour)?;
+    let selection = zones::select(parsed, current, &shape, &stops, options, detour)?;
     let (zone_places, zones): (Vec<_>, Vec<_>) = selection.zones.into_iter().unzip();
     let origins = Origins { chargers: charger_places, zones: zone_places };
     let no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
@@ -147,7 +147,7 @@ fn note_removed(parsed: &mut Parsed, current: &ZonesConfig, city: &ZonesConfig) 
     }
     let mut names = Vec::new();
     for (index, zone) in current.no_fly.zones().iter().enumerate() {
-        if !city.no_fly.zones().contains(zone) {
+        if !city.no_fly.has(zone) {
             notes.add(NoteKind::Removed, of_current("no_fly", index, zone.name.as_ref()));
             names.push(zone.name.as_deref());
         }
@@ -157,7 +157,7 @@ fn note_removed(parsed: &mut Parsed, current: &ZonesConfig, city: &ZonesConfig) 
     }
 }
 
-/// Names the last zones, as those were added singly and are in no file.
+/// Names the last zones, as those may have been added singly and be in no file.
 fn removal_warning(names: &[Option<&str>], is_edit: bool) -> String {
     let quoted = |name: &Option<&str>| {
         name.map_or_else(|| "one without a name".to_owned(), |name| format!("\"{}\"", excerpt(name)))

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use domain::city::Outline;
 use domain::geo::Point;
-use domain::no_fly::{self, NO_FLY_MAX, NoFlyZone};
+use domain::no_fly::{self, NO_FLY_MAX, NoFlyZone, SetBy};
 use domain::zones::ZonesConfig;
 use geo::{Intersects as _, Rect};
 
@@ -11,8 +12,9 @@ use super::capacity::{self, ADD_PERCENT, SET_PERCENT};
 use super::known::Coverage;
 use super::region::{self, Detour, MARGIN_KM};
 use super::{check_exchanged, of_current};
+use crate::Options;
 use crate::error::{Error, Reason};
-use crate::parsed::{Broken, Parsed, Role, Surface};
+use crate::parsed::{Broken, Parsed, Role, Settings, Surface};
 use crate::place::{Place, excerpt};
 use crate::report::{NoteKind, Notes};
 use crate::shape::{Shape, around, box_around, corner_count, grown, outline_of};
@@ -26,24 +28,31 @@ pub(super) struct Selection {
     pub(super) coverage: Coverage,
 }
 
-/// The zones of the files, and without any near the area those of the current city too.
+/// The zones of the files, and the current ones that they do not replace.
+///
+/// Files replace the zones that came from files, and even those only if they have any near the area.
 pub(super) fn select(
     parsed: &mut Parsed,
     current: &ZonesConfig,
     area: &Shape,
     chargers: &[Point],
-    now: f64,
+    options: &Options,
     detour: Detour,
 ) -> Result<Selection, Error> {
+    let now = options.now;
     let flown = region::flown(area, chargers.iter().copied());
     let horizon = grown(area.rect, detour.horizon_km());
-    note_markers(parsed, area, grown(flown, BROKEN_MARGIN_KM));
     let mut zones = std::mem::take(&mut parsed.surfaces);
     zones.iter_mut().for_each(|zone| zone.outlines.append(&mut zone.slivers));
     zones
         .iter()
         .chain(parsed.broken.iter().map(|broken| &broken.extent))
+        .filter(|zone| !zone.outlines.is_empty())
         .try_for_each(|zone| check_exchanged(area, zone.first_corner(), &zone.place))?;
+
+    for zone in zones.iter_mut().chain(parsed.broken.iter_mut().map(|broken| &mut broken.extent)) {
+        zone.set_by = set_by(zone, &parsed.settings);
+    }
 
     let given = zones.len();
     let ceiling_m = parsed.settings.ceiling_m(current);
@@ -51,9 +60,18 @@ pub(super) fn select(
         parsed.settings.add || keeps_current(parsed, &zones, current, area, grown(flown, MARGIN_KM), horizon);
     if is_inherited && !parsed.settings.add {
         check_ceiling(ceiling_m, current, area, &mut parsed.notes)?;
+    }
+    if !parsed.settings.add {
+        let earlier = if parsed.settings.replace { &options.earlier_zones[..] } else { current.no_fly.zones() };
         let repeated: Vec<_> = zones.iter().filter(|zone| reaches(zone, area, horizon)).flat_map(polygons).collect();
-        let present = current.no_fly.zones().iter().enumerate();
-        zones.extend(present.filter(|(_, zone)| !repeated.contains(zone)).map(surface_of));
+        let is_repeated = |zone: &NoFlyZone| repeated.iter().any(|other| other.is_same(zone));
+        let stays = |zone: &NoFlyZone| match zone.set_by {
+            Some(SetBy::Add | SetBy::Setting) => true,
+            Some(SetBy::Files) => is_inherited && !is_repeated(zone),
+            // It may have been added by hand.
+            None => !is_repeated(zone),
+        };
+        zones.extend(earlier.iter().enumerate().filter(|(_, zone)| stays(zone)).map(surface_of));
     }
 
     let mut exceptions = Exceptions::new(&parsed.settings.except);
@@ -87,14 +105,19 @@ pub(super) fn select(
     let pinned_region = if is_same_area { grown(flown, Detour::LONGEST.horizon_km()) } else { widest };
 
     // Notes on distant zones come last, so that a national file does not bury what matters.
-    let (mut selected, mut kept, mut distant) = (Selected::default(), 0, Notes::default());
+    let mut selected = Selected::default();
+    let mut distant = Notes::default();
+    let mut kept = Vec::new();
     for (index, (zone, skip_reason)) in zones.into_iter().zip(skip_reasons).enumerate() {
         let region = if is_pinned(index, &zone) { pinned_region } else { region };
         let is_near = reaches(&zone, area, region);
         let notes = if reaches(&zone, area, core) { &mut parsed.notes } else { &mut distant };
         match skip_reason {
             None if is_near => {
-                kept += usize::from(index >= given);
+                if index >= given {
+                    kept.push((zone.place.clone(), zone.set_by));
+                    selected.drop_copies_of(&zone);
+                }
                 selected.add(zone, area, region, notes)?;
             }
             // It is reported as removed.
@@ -105,14 +128,44 @@ pub(super) fn select(
     }
     broken.into_iter().try_for_each(|broken| selected.add_broken(broken, area, region, &mut parsed.notes))?;
     parsed.notes.append(distant);
-    if kept > 0 {
-        parsed.notes.add(NoteKind::Kept, format_args!("no-fly zones: {kept}"));
+    if !is_inherited {
+        note_kept(&kept, &mut parsed.notes);
+    } else if !kept.is_empty() {
+        parsed.notes.add(NoteKind::Kept, format_args!("no-fly zones: {}", kept.len()));
     }
     let coverage = if is_inherited { Coverage::Inherited } else { Coverage::Fresh };
     Ok(Selection { zones: selected.zones, coverage: coverage(region) })
 }
 
-/// Whether the current zones stay beside the `given` ones. The file of a neighbouring town must not remove those `near` the area.
+/// How a zone of the files comes into the city. Those of a saved city stay what they were.
+fn set_by(zone: &Surface, settings: &Settings) -> Option<SetBy> {
+    if settings.add {
+        Some(SetBy::Add)
+    } else if settings.is_saved(&zone.place) {
+        zone.set_by
+    } else {
+        zone.set_by.or(Some(SetBy::Files))
+    }
+}
+
+/// Names the zones that stay beside a new set.
+fn note_kept(kept: &[(Place, Option<SetBy>)], notes: &mut Notes) {
+    for (place, set_by) in kept {
+        let why = match set_by {
+            Some(SetBy::Add) => "it was added",
+            Some(SetBy::Setting) => "it is from NO_FLY_ZONES",
+            Some(SetBy::Files) | None => "it may have been added",
+        };
+        notes.add(NoteKind::Kept, format_args!("{place}: {why}"));
+    }
+    if kept.iter().any(|(_, set_by)| set_by.is_none()) {
+        let warning = "No-fly zones that the files lack are kept, as the city has no record of whether they were added; \
+            `city remove` deletes one, and `city set --replace` all";
+        notes.escalate(NoteKind::Kept, warning);
+    }
+}
+
+/// Whether the current zones of files stay beside the `given` ones. The file of a neighbouring town must not remove those `near` the area.
 fn keeps_current(
     parsed: &mut Parsed,
     given: &[Surface],
@@ -133,7 +186,8 @@ fn keeps_current(
     if is_elsewhere && !given.is_empty() {
         parsed.notes.escalate(NoteKind::NoZoneNear, NoteKind::NoZoneNear.message());
     }
-    let present = area.frame.rects(current.no_fly.zones());
+    let of_files = current.no_fly.zones().iter().filter(|zone| matches!(zone.set_by, Some(SetBy::Files) | None));
+    let present = area.frame.rects(of_files);
     !parsed.settings.lists_zones
         && !parsed.settings.replace
         && (is_elsewhere || present.iter().any(|zone| zone.intersects(&near)))
@@ -145,18 +199,8 @@ fn polygons(zone: &Surface) -> impl Iterator<Item = NoFlyZone> {
         vertices: outline.vertices.clone(),
         holes: outline.holes.clone(),
         valid: zone.valid.clone(),
+        set_by: zone.set_by,
     })
-}
-
-/// A point among zones may stand for a circle, so one that is `near` gets a warning.
-fn note_markers(parsed: &mut Parsed, area: &Shape, near: Rect) {
-    let advice = "give it a property such as \"radius\": 150, in metres, or give chargers as --chargers";
-    for (place, points) in &parsed.markers {
-        let is_near = points.iter().any(|at| near.intersects(&area.frame.coord(*at)));
-        let (kind, detail) =
-            if is_near { (NoteKind::NoGeometry, advice) } else { (NoteKind::FeatureIgnored, "it is outside the area") };
-        parsed.notes.add(kind, format_args!("{place}: a point among zones; {detail}"));
-    }
 }
 
 /// A city keeps neither the heights of its zones nor those above its ceiling, so a new ceiling needs their files.
@@ -203,6 +247,7 @@ fn surface_of((index, zone): (usize, &NoFlyZone)) -> Surface {
         role: Some(Role::Zone),
         outlines: vec![outline_of(zone)],
         valid: zone.valid.clone(),
+        set_by: zone.set_by,
         ..Surface::default()
     }
 }
@@ -287,11 +332,22 @@ impl Selected {
         Ok(())
     }
 
-    /// Rejects a broken zone in the area, closes the box around one that a detour could reach, and skips any other.
+    /// Removes the copies that the files have of a zone that is `kept`. One of `NO_FLY_ZONES` may go before its copy does, so both stay.
+    fn drop_copies_of(&mut self, kept: &Surface) {
+        for kept in polygons(kept) {
+            let is_copy = |zone: &NoFlyZone| {
+                zone.is_same(&kept) && (kept.set_by == Some(SetBy::Add) || kept.set_by == zone.set_by)
+            };
+            self.zones.retain(|(_, zone)| !is_copy(zone));
+        }
+    }
+
+    /// Rejects a broken zone that may be in or near the area, closes the box around one that a detour could reach, and skips any other.
     fn add_broken(&mut self, broken: Broken, area: &Shape, region: Rect, notes: &mut Notes) -> Result<(), Error> {
-        let Broken { extent, error, .. } = broken;
-        if area.intersects(&box_around(&extent.outlines[0].vertices, BROKEN_MARGIN_KM)) {
-            return Err(error);
+        let Broken { extent, error, label, .. } = broken;
+        let is_near = |outline: &Outline| area.intersects(&box_around(&outline.vertices, BROKEN_MARGIN_KM));
+        if extent.outlines.first().is_none_or(is_near) {
+            return Err(Reason::UnreadableZone { cause: error.reason, label }.at(&error.place));
         }
         if !reaches(&extent, area, region) {
             notes.add(NoteKind::BrokenSkipped, error);

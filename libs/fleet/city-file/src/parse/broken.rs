@@ -16,16 +16,13 @@ use crate::{CORNERS_MAX, FEATURES_MAX};
 /// How deeply a geometry is searched: nested collections of multipolygons.
 const DEPTH_MAX: usize = 16;
 
-/// The radius that is assumed if a circle's own is missing or unreadable: twice a usual airport zone.
-const UNKNOWN_RADIUS_M: f64 = 10_000.0;
-
 /// Added on each side, so that the box around a line has a surface.
 const MARGIN_M: f64 = 50.0;
 
 /// Keeps a zone with this `error` for later.
 ///
 /// # Errors
-/// That error, if the feature is the area or a charger, or may be anywhere.
+/// That error, if the feature is a charger, or may be anywhere and is not known to be a zone.
 pub(super) fn defer(
     reader: &mut Reader,
     feature: &Object<'_>,
@@ -36,13 +33,10 @@ pub(super) fn defer(
     if matches!(*error.reason, Reason::Limit { max: FEATURES_MAX | CORNERS_MAX, .. }) {
         return Err(error);
     }
-    let mut scan = GeometryScan::default();
-    match feature.get("geometry") {
-        Some(geometry) => scan.search(&geometry, 1.0, 0),
-        None if feature.has("properties") || geozone::is_ed269(feature) => {}
-        None => return Err(error),
+    if !feature.has("geometry") && !feature.has("properties") && !geozone::is_ed269(feature) {
+        return Err(error);
     }
-    scan.add_radius(properties, 1.0);
+    let scan = GeometryScan::of(feature, properties);
     let is_geozone = geozone::is_ed269(feature) || geozone::is_ed318(properties);
     let role = match (reader.document().declared, roles::stated(properties)) {
         (Some(role), _) => Some(role),
@@ -52,26 +46,43 @@ pub(super) fn defer(
         _ if scan.radius_m.is_some() || reader.document().role == Some(Role::Zone) => Some(Role::Zone),
         _ => scan.has_center.then_some(Role::Charger),
     };
-    if scan.points.is_empty() && !scan.has_unreadable {
+    let is_zone = role == Some(Role::Zone);
+    if !is_zone && scan.points.is_empty() && !scan.has_unreadable {
         reader.parsed.notes.add(NoteKind::NoGeometry, &error.place);
+        if role.is_none() {
+            add_stray(reader, feature, properties, error);
+        }
         return Ok(());
     }
-    if scan.points.is_empty() || scan.is_incomplete || role == Some(Role::Charger) {
+    if !is_zone && (scan.extent().is_none() || role == Some(Role::Charger)) {
         return Err(error);
     }
+    let broken = located(reader, &scan, properties, role, error);
+    reader.parsed.broken.push(broken);
+    Ok(())
+}
+
+/// Keeps a feature that has this `error` if it turns out to be among zones, or is named like one.
+pub(super) fn add_stray(reader: &mut Reader, feature: &Object<'_>, properties: &Object<'_>, error: Error) {
+    let is_zone = error.place.name.as_deref().is_some_and(roles::is_no_fly) || roles::says_no_fly(properties);
+    let broken = located(reader, &GeometryScan::of(feature, properties), properties, Some(Role::Zone), error);
+    let list = if is_zone { &mut reader.parsed.broken } else { &mut reader.parsed.strays };
+    list.push(broken);
+}
+
+fn located(reader: &Reader, scan: &GeometryScan, properties: &Object<'_>, role: Option<Role>, error: Error) -> Broken {
     let mut extent = Surface {
         place: error.place.clone(),
         document: reader.parsed.documents.len() - 1,
         role,
-        outlines: vec![scan.extent()],
+        outlines: scan.extent().into_iter().collect(),
         labels: geozone::labels(properties),
         is_open: geozone::is_open(properties),
         ..Surface::default()
     };
     times::read_last_end(&mut extent, properties);
     let is_flat = !scan.has_unreadable && !scan.has_center && !geometry::has_three_places(&scan.points);
-    reader.parsed.broken.push(Broken { extent, error, is_flat });
-    Ok(())
+    Broken::new(extent, properties.text("identifier"), error, is_flat)
 }
 
 /// The positions and the radius that can be recovered from an invalid geometry of any format.
@@ -86,6 +97,17 @@ struct GeometryScan {
 }
 
 impl GeometryScan {
+    fn of(feature: &Object<'_>, properties: &Object<'_>) -> Self {
+        let mut scan = Self::default();
+        match feature.get("geometry") {
+            Some(geometry) => scan.search(&geometry, 1.0, 0),
+            None if feature.has("coordinates") => scan.search_object(feature, 1.0, 0),
+            None => {}
+        }
+        scan.add_radius(properties, 1.0);
+        scan
+    }
+
     fn search(&mut self, node: &Node<'_>, unit_m: f64, depth: usize) {
         if depth > DEPTH_MAX || self.points.len() > CORNERS_MAX {
             (self.has_unreadable, self.is_incomplete) = (true, true);
@@ -121,14 +143,17 @@ impl GeometryScan {
     fn add_radius(&mut self, object: &Object<'_>, unit_m: f64) {
         if let Some((radius, own_unit_m)) = geojson::radius(object) {
             let unit_m = unit_m.max(own_unit_m);
-            let as_written = || (radius.number("a radius").unwrap_or(0.0).abs() * unit_m).max(UNKNOWN_RADIUS_M);
+            let as_written = || (radius.number("a radius").unwrap_or(0.0).abs() * unit_m).max(Broken::UNKNOWN_RADIUS_M);
             let radius_m = geometry::radius_m(&radius, unit_m).unwrap_or_else(|_| as_written());
             self.radius_m = Some(radius_m.max(self.radius_m.unwrap_or(0.0)));
         }
     }
 
-    fn extent(&self) -> Outline {
-        let radius_m = if self.has_center { self.radius_m.unwrap_or(UNKNOWN_RADIUS_M) } else { 0.0 };
-        box_around(&self.points, (radius_m * geometry::ELLIPSOID_ALLOWANCE + MARGIN_M) / 1_000.0)
+    /// `None` if the feature may be anywhere.
+    fn extent(&self) -> Option<Outline> {
+        // A line with a radius is a corridor.
+        let radius_m = self.radius_m.unwrap_or(if self.has_center { Broken::UNKNOWN_RADIUS_M } else { 0.0 });
+        let km = (radius_m * geometry::ELLIPSOID_ALLOWANCE + MARGIN_M) / 1_000.0;
+        (!self.points.is_empty() && !self.is_incomplete).then(|| box_around(&self.points, km))
     }
 }

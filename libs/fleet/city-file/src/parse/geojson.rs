@@ -5,11 +5,12 @@ use super::heights::{self, FOOT_M};
 use super::json::{Node, Object, normalise};
 use super::reader::Reader;
 use super::roles::{self, StatedRole};
-use super::times;
+use super::{broken, times};
 use crate::error::Reason;
-use crate::parsed::{Role, Surface};
+use crate::parsed::{POINT_AMONG_ZONES, Role, Surface};
 use crate::place::Place;
 use crate::report::NoteKind;
+use crate::shape::Shape;
 
 /// Properties that make a point a circle, and their unit in metres.
 const RADII: [(&str, f64); 4] = [("radius", 1.0), ("radius_m", 1.0), ("radius_km", 1_000.0), ("radius_ft", FOOT_M)];
@@ -55,11 +56,18 @@ pub(super) fn read(
     }
     check_role(&shapes, role)?;
     match why_ignored(&shapes, properties, &stated) {
+        Some(Ignored::Annotation(what)) => reader.note(NoteKind::FeatureIgnored, place, what),
         _ if role.is_none() && reader.document().is_no_fly && !properties.has("slots") && !shapes.points.is_empty() => {
-            reader.add_markers(place, &shapes.points);
+            return Err(properties.missing("radius", POINT_AMONG_ZONES));
         }
-        Some(why) => {
-            reader.note(NoteKind::FeatureIgnored, place, why);
+        Some(Ignored::Stray(what)) => {
+            reader.note(NoteKind::FeatureIgnored, place, what);
+            let reason = Reason::Value {
+                field: "geometry".to_owned(),
+                got: what.to_owned(),
+                expected: "a polygon or a circle, as it seems to be a zone",
+            };
+            broken::add_stray(reader, feature, properties, reason.at(place));
         }
         None => {
             // Among zones, `"type": "depot"` is a depot that must not be overflown.
@@ -88,9 +96,7 @@ fn read_as(
     if radius(properties).is_some() || (role == Role::Zone && roles::says_no_fly(properties)) {
         points_to_circles(reader, &mut shapes, properties, Some(role))?;
     }
-    if role == Role::Zone && !shapes.points.is_empty() {
-        reader.add_markers(place, &shapes.points);
-    } else if !shapes.points.is_empty() {
+    if role == Role::Area && !shapes.points.is_empty() {
         reader.note(NoteKind::FeatureIgnored, place, "a point without a radius");
     } else if role == Role::Area && shapes.has_open_lines {
         reader.note(NoteKind::FeatureIgnored, place, "a line");
@@ -152,6 +158,10 @@ pub(super) fn points_to_circles(
 
 /// Checks that the geometry can be what the feature says that it is.
 pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reason> {
+    if role == Some(Role::Zone) && !covers_its_points(shapes) {
+        let (field, got) = ("properties.radius".to_owned(), "missing".to_owned());
+        return Err(Reason::Value { field, got, expected: POINT_AMONG_ZONES });
+    }
     let has_surface = [&shapes.polygons, &shapes.circles, &shapes.loops].iter().any(|list| !list.is_empty());
     if let Some(reason) = shapes.flat_ring.as_ref().filter(|_| !has_surface) {
         return Err(reason.clone());
@@ -165,24 +175,41 @@ pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reas
     Err(Reason::Value { field: "geometry".to_owned(), got: got.to_owned(), expected })
 }
 
-/// Why the points or lines of a feature are not used, if it has any.
-fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &StatedRole) -> Option<&'static str> {
+/// A point inside its feature's polygons only labels them. Any other may be a circle that has lost its radius.
+fn covers_its_points(shapes: &Shapes) -> bool {
+    if shapes.points.is_empty() {
+        return true;
+    }
+    let outlines: Vec<_> = shapes.polygons.iter().chain(&shapes.circles).chain(&shapes.loops).cloned().collect();
+    let surface = (!outlines.is_empty()).then(|| Shape::new(&outlines));
+    surface.is_some_and(|surface| shapes.points.iter().all(|point| surface.contains(*point)))
+}
+
+/// What the unused points or lines of a feature are.
+enum Ignored {
+    /// They describe something else.
+    Annotation(&'static str),
+    /// They may be meant as a zone.
+    Stray(&'static str),
+}
+
+fn why_ignored(shapes: &Shapes, properties: &Object<'_>, stated: &StatedRole) -> Option<Ignored> {
     if shapes.points.is_empty() {
         let is_stated = matches!(stated, StatedRole::Role(_));
         let has_lines = shapes.has_open_lines || !shapes.loops.is_empty();
         let is_empty = shapes.polygons.is_empty() && shapes.circles.is_empty();
         return match (is_stated, has_lines, is_empty) {
-            (false, true, _) => Some("a line"),
-            (false, false, true) => Some("no geometry"),
+            (false, true, _) => Some(Ignored::Stray("a line")),
+            (false, false, true) => Some(Ignored::Stray("without coordinates")),
             _ => None,
         };
     }
     match stated {
         StatedRole::Role(Role::Charger) => None,
-        StatedRole::Role(_) => Some("a point beside its polygons"),
-        StatedRole::Unknown(_) => Some("a point of an unknown kind"),
-        StatedRole::Nothing if properties.has("@relations") => Some("a label of OpenStreetMap"),
-        StatedRole::Nothing if drawn_as(properties) == "text" => Some("a text"),
+        StatedRole::Role(_) => Some(Ignored::Annotation("a point beside its polygons")),
+        StatedRole::Unknown(_) => Some(Ignored::Stray("a point of an unknown kind")),
+        StatedRole::Nothing if properties.has("@relations") => Some(Ignored::Annotation("a label of OpenStreetMap")),
+        StatedRole::Nothing if drawn_as(properties) == "text" => Some(Ignored::Annotation("a text")),
         StatedRole::Nothing => None,
     }
 }

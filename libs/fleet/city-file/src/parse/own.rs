@@ -20,7 +20,7 @@ pub(super) const FIELDS: [&str; 18] = [
     "ceiling_m", "stay_in_area", "add", "zone_name", "remove", "no_fly_known_within",
 ];
 const CHARGER_FIELDS: [&str; 6] = ["name", "pos", "lat", "lon", "lng", "slots"];
-const SURFACE_FIELDS: [&str; 6] = ["name", "vertices", "holes", "center", "radius_m", "valid"];
+const SURFACE_FIELDS: [&str; 7] = ["name", "vertices", "holes", "center", "radius_m", "valid", "set_by"];
 const PERIOD_FIELDS: [&str; 3] = ["from", "until", "weekly"];
 
 /// Maximum number of entries of `remove`. Each is compared with every zone.
@@ -206,6 +206,7 @@ fn read_surface(reader: &mut Reader, entry: &Object<'_>, role: Role, place: &Pla
         role: Some(role),
         outlines: vec![outline(entry, &mut reader.budget)?],
         valid: periods(reader, entry, place)?,
+        set_by: entry.get("set_by").map(|node| node.parse("files, add or setting")).transpose()?,
         ..Surface::default()
     };
     reader.add_surface(surface);

@@ -82,10 +82,6 @@ impl Reader {
         self.parsed.surfaces.push(Surface { document, ..surface });
     }
 
-    pub(super) fn add_markers(&mut self, place: &Place, points: &[Point]) {
-        self.parsed.markers.push((place.clone(), points.to_vec()));
-    }
-
     pub(super) fn add_charger(
         &mut self,
         place: &Place,
@@ -143,11 +139,6 @@ impl Reader {
         ];
         if has_content.contains(&true) {
             return Ok(parsed);
-        }
-        if let Some((place, _)) = parsed.markers.first() {
-            let expected = "the radius of this zone in metres, or the file given as --chargers";
-            let (field, got) = ("properties.radius".to_owned(), "missing".to_owned());
-            return Err(Reason::Value { field, got, expected }.at(place));
         }
         if self.features == 0 {
             return Err(Reason::Nothing.at(files));

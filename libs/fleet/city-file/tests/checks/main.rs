@@ -6,6 +6,7 @@ mod airspace;
 mod area;
 mod geojson;
 mod geozones;
+mod kept;
 mod known;
 mod own;
 mod published;
@@ -32,7 +33,7 @@ fn source(name: &str, text: impl std::fmt::Display) -> Source {
 
 fn read(files: &[Source], current: &ZonesConfig) -> Result<Import, Error> {
     let now = time(NOW);
-    city_file::read(files, current, &Options { name: None, now }, 2.0)
+    city_file::read(files, current, &Options { now, ..Options::default() }, 2.0)
 }
 
 fn rome() -> ZonesConfig {

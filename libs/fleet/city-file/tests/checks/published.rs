@@ -92,10 +92,7 @@ fn an_area_may_cross_itself() {
 fn a_declared_role_replaces_every_guess() {
     let files = [
         declared(Role::Area, &[plain(square(7.3, 46.9, 0.1)), plain(point(7.35, 46.95))]),
-        declared(
-            Role::Zone,
-            &[feature(square(7.2, 46.8, 0.3), json!({"name": "Boundary"})), plain(point(7.33, 46.93))],
-        ),
+        declared(Role::Zone, &[feature(square(7.2, 46.8, 0.3), json!({"name": "Boundary"}))]),
         declared(
             Role::Charger,
             &[feature(point(7.31, 46.91), json!({"kind": "fast", "radius": 9})), plain(point(8.5, 47.3))],
@@ -103,14 +100,8 @@ fn a_declared_role_replaces_every_guess() {
     ];
     let import = read(&files, &rome()).unwrap();
     assert_eq!((import.city.chargers.len(), zone_names(&import.city)), (1, vec!["Boundary"]));
-    let kinds = [
-        NoteKind::FeatureIgnored,
-        NoteKind::NoGeometry,
-        NoteKind::FarCharger,
-        NoteKind::AllChargersClosed,
-        NoteKind::AreaChosen,
-    ];
-    assert_eq!(kinds.map(|kind| items(&import, kind).len()), [1, 1, 1, 2, 0]);
+    let kinds = [NoteKind::FeatureIgnored, NoteKind::FarCharger, NoteKind::AllChargersClosed, NoteKind::AreaChosen];
+    assert_eq!(kinds.map(|kind| items(&import, kind).len()), [1, 1, 2, 0]);
     assert_eq!(read(&[source("body", city_file::bundle(&files).unwrap())], &rome()).unwrap(), import);
     let zone = [ed318("A", "PROHIBITED", &json!(null))];
     for role in [Role::Area, Role::Charger] {
@@ -123,9 +114,9 @@ fn a_point_among_zones_is_no_charger() {
     let file =
         collection(&[plain(square(7.41, 46.96, 0.005)), feature(point(7.45, 46.93), json!({"name": "Helipad"}))]);
     for name in ["zones.geojson", "luftraum.json"] {
-        let import = read(&[source(name, &file)], &bern()).unwrap();
+        assert_rejected(read(&[source(name, &file)], &bern()), &["radius is missing", "--except \"Helipad\""]);
+        let import = read(&[source(name, &file), source("flags", json!({"except": "Helipad"}))], &bern()).unwrap();
         assert_eq!(import.city.chargers, bern().chargers);
-        assert!(items(&import, NoteKind::NoGeometry)[0].contains("\"Helipad\": a point among zones"));
     }
 }
 
@@ -162,10 +153,9 @@ fn a_broken_zone_rejects_its_file_only_in_the_area() {
 
 #[test]
 fn a_broken_zone_on_a_detour_is_closed() {
-    let zones = [plain(square(7.48, 46.9, 0.09)), plain(polygon(&json!([flat(7.575, 46.95)]))), plain(json!(null))];
+    let zones = [plain(square(7.48, 46.9, 0.09)), plain(polygon(&json!([flat(7.575, 46.95)])))];
     let import = read(&[declared(Role::Zone, &zones)], &bern()).unwrap();
     assert!(is_closed(&import.city, 7.58, 46.95));
-    assert_eq!(items(&import, NoteKind::NoGeometry), ["f.json, features[2]"]);
 }
 
 #[test]
@@ -180,18 +170,46 @@ fn repairing_irregular_rings_only_enlarges_zones() {
 }
 
 #[test]
-fn a_zone_without_a_radius_is_a_warning_near_the_area() {
-    let features = [point(7.45, 46.93), point(9.0, 47.0), square(7.41, 46.96, 0.005)].map(plain);
-    for file in [declared(Role::Zone, &features), source("no-fly.json", collection(&features))] {
-        let import = read(&[file], &bern()).unwrap();
-        let first = import.report.notes[0].to_string();
-        assert!(first.starts_with("Warning") && first.contains("\"radius\": 150"), "{first}");
-        assert!(items(&import, NoteKind::FeatureIgnored)[0].contains("features[1]"));
+fn whatever_is_unreadable_among_zones_and_may_be_near_rejects_the_file() {
+    let located = |lon: f64| {
+        let beside =
+            json!({"type": "GeometryCollection", "geometries": [square(lon, 46.95, 0.001), point(lon, 46.93)]});
+        [
+            point(lon, 46.93),
+            json!({"type": "MultiPoint", "coordinates": [[lon, 46.93]]}),
+            json!({"type": "LineString", "coordinates": [[lon, 46.93], [lon, 46.94]]}),
+            json!({"type": "Curve", "coordinates": [[lon, 46.93], [lon, 46.94]]}),
+            beside,
+        ]
+    };
+    let anywhere = [json!(null), polygon(&json!([])), polygon(&json!([[]]))];
+    let files = |geometry: Value| {
+        let features = [plain(square(7.41, 46.96, 0.005)), plain(geometry)];
+        let file = collection(&features);
+        [declared(Role::Zone, &features), source("no-fly.json", &file), source("body", &file)]
+    };
+    for file in located(7.45).into_iter().chain(anywhere).flat_map(files) {
+        let except = source("flags", json!({"except": "features[1]"}));
+        assert_rejected(read(std::slice::from_ref(&file), &bern()), &["features[1]: ", "--except \"features[1]\""]);
+        let import = read(&[file, except], &bern()).unwrap();
+        assert!(is_closed(&import.city, 7.412, 46.962), "{}", import.report);
+        assert_eq!((items(&import, NoteKind::BrokenSkipped).len(), import.city.chargers.len()), (1, 3));
     }
-    assert_rejected(
-        read(&[declared(Role::Zone, &features[..2])], &bern()),
-        &["f.json, features[0]", "radius is missing", "--chargers"],
-    );
+    for file in located(9.0).into_iter().flat_map(files) {
+        assert_eq!(items(&read(&[file], &bern()).unwrap(), NoteKind::BrokenSkipped).len(), 1);
+    }
+}
+
+#[test]
+fn a_geozone_without_coordinates_is_named_by_its_identifier() {
+    let mut zone = ed318("B", "PROHIBITED", &json!(null));
+    zone["geometry"] = json!(null);
+    assert_rejected(in_bern(&zone), &["\"Zone B\"", "--except \"B\""]);
+    assert_eq!(in_bern(&json!([zone, {"except": "B"}])).unwrap().city, bern());
+}
+
+#[test]
+fn a_file_without_any_usable_shape_is_rejected() {
     let line = json!({"type": "LineString", "coordinates": [[7.4, 46.9], [7.5, 46.9]]});
     assert_rejected(in_bern(&line), &["f.json: a line", "expected a polygon"]);
 }

@@ -8,7 +8,8 @@ use super::NoFly;
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct NoFlyArgs {
     /// No-fly zones, in which orders cannot start or end either. Corners are "lat,lon" in degrees, separated by spaces;
-    /// zones are separated by semicolons. ordergen avoids them. A gateway ignores this once zones are stored in the KV
+    /// zones are separated by semicolons. ordergen avoids them. A gateway that starts with a new value replaces the zones of the
+    /// former value, and keeps all others
     #[arg(
         long,
         env = "NO_FLY_ZONES",

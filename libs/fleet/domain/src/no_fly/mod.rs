@@ -62,7 +62,7 @@ pub(crate) use limits::CLEARANCE_KM;
 pub use limits::{CLEARANCE_DETOUR_MAX_KM, CORNERS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX};
 use router::Router;
 pub use validity::{Period, PeriodError, Weekday, WeeklyWindow};
-pub use zone::NoFlyZone;
+pub use zone::{NoFlyZone, SetBy};
 
 /// Checked zones, with the city's fence and ceiling if it has them. Cheap to clone, and clones share what has been computed. Its JSON is
 /// the list of zones.
@@ -119,6 +119,20 @@ impl NoFly {
             })
         });
         Self { checked, applying: None, known: None }
+    }
+
+    /// The same zones, all marked with `set_by`.
+    #[must_use]
+    pub fn set_by(&self, set_by: SetBy) -> Self {
+        let zones = self.zones().iter().map(|zone| NoFlyZone { set_by: Some(set_by), ..zone.clone() });
+        let city_indices = (0..self.zones().len()).map(|zone| self.city_index(zone));
+        Self { known: self.known, ..Self::of_checked(zones.collect(), city_indices.collect(), self.flight_limits()) }
+    }
+
+    /// Whether it has `zone`, however that came into the city.
+    #[must_use]
+    pub fn has(&self, zone: &NoFlyZone) -> bool {
+        self.zones().iter().any(|own| own.is_same(zone))
     }
 
     fn router(&self) -> Option<&Router> {

@@ -20,12 +20,7 @@ use crate::zones::{ROME, ZonesConfig};
 const TOLERANCE_KM: f64 = 2e-6;
 
 fn zone(places: &[(f64, f64)]) -> NoFlyZone {
-    NoFlyZone {
-        name: None,
-        holes: Vec::new(),
-        valid: Vec::new(),
-        vertices: places.iter().map(|(lat, lon)| Point::new(*lat, *lon)).collect(),
-    }
+    NoFlyZone::new(places.iter().map(|(lat, lon)| Point::new(*lat, *lon)).collect())
 }
 
 fn no_fly(zones: &[&[(f64, f64)]]) -> NoFly {
@@ -166,7 +161,7 @@ fn circle_grid(side: u32, corners: u32) -> NoFly {
             let reach = 0.08 / f64::from(side);
             Point::new(lat + reach * angle.sin(), lon + 1.3 * reach * angle.cos())
         };
-        NoFlyZone { name: None, holes: Vec::new(), valid: Vec::new(), vertices: (0..corners).map(corner).collect() }
+        NoFlyZone::new((0..corners).map(corner).collect())
     };
     NoFly::new((0..(side * side).min(32)).map(round).collect()).unwrap()
 }
@@ -315,12 +310,7 @@ fn at_180(place: Point) -> Point {
 #[test]
 fn routes_are_the_same_across_longitude_180() {
     for rome in [square(), cup(), circle_grid(3, 8)] {
-        let moved = rome.zones().iter().map(|zone| NoFlyZone {
-            name: None,
-            holes: Vec::new(),
-            valid: Vec::new(),
-            vertices: zone.vertices.iter().copied().map(at_180).collect(),
-        });
+        let moved = rome.zones().iter().map(|zone| NoFlyZone::new(zone.vertices.iter().copied().map(at_180).collect()));
         let moved = NoFly::new(moved.collect()).unwrap();
         // Points that fill the city evenly: multiples of irrational numbers.
         let at = |number: u32, step: f64| (f64::from(number) * step).fract();

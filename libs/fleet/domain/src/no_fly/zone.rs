@@ -23,6 +23,23 @@ pub struct NoFlyZone {
     /// When it applies; absent means always.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub valid: Vec<Period>,
+    /// How it came into the city; absent if that was not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "SetBy")]
+    pub set_by: Option<SetBy>,
+}
+
+/// How a zone came into the city. New files replace only the zones of files, and a new `NO_FLY_ZONES` only its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ZoneSetBy")]
+pub enum SetBy {
+    /// `city set`, `up --city`, or `PUT /zones` without `add`.
+    Files,
+    /// `city add`, or `PUT /zones` with `add`.
+    Add,
+    /// `NO_FLY_ZONES`.
+    Setting,
 }
 
 impl NoFlyZone {
@@ -30,6 +47,13 @@ impl NoFlyZone {
     #[must_use]
     pub fn new(vertices: Vec<Point>) -> Self {
         Self { vertices, ..Self::default() }
+    }
+
+    /// Whether both are the same zone, however they came into a city.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        let Self { name, vertices, holes, valid, set_by: _ } = self;
+        *name == other.name && *vertices == other.vertices && *holes == other.holes && *valid == other.valid
     }
 
     /// Whether it applies at some moment from `begin` to `end`, Unix seconds.

@@ -2,7 +2,7 @@
 
 use city_file::Report;
 use domain::city::Charger;
-use domain::no_fly::NoFlyZone;
+use domain::no_fly::{NoFlyZone, SetBy};
 use domain::zones::ZonesConfig;
 use service::clock::unix_sec;
 use service::visible::visible_in_line;
@@ -14,7 +14,9 @@ pub(super) fn of(city: &ZonesConfig) -> String {
     let now = unix_sec();
     // The list is cut off, and most zones of a national file lie outside.
     let mut zones: Vec<_> = city.no_fly.zones().iter().collect();
-    zones.sort_by_cached_key(|zone| !zone.vertices.iter().any(|at| city.bounds.contains(*at)));
+    zones.sort_by_cached_key(|zone| {
+        (zone.set_by != Some(SetBy::Add), !zone.vertices.iter().any(|at| city.bounds.contains(*at)))
+    });
     let zones = zones.into_iter().map(|zone| zone_line(zone, now));
     rules(city) + &list("Chargers", city.chargers.iter().map(charger_line)) + &list("No-fly zones", zones)
 }
@@ -57,7 +59,12 @@ fn zone_line(zone: &NoFlyZone, now: f64) -> String {
         (false, true) => "at certain times, including now",
         (false, false) => "at certain times, but not now",
     };
-    format!("  {}: {when}\n", name(zone.name.as_deref()))
+    let set_by = match zone.set_by {
+        Some(SetBy::Add) => " (added)",
+        Some(SetBy::Setting) => " (NO_FLY_ZONES)",
+        Some(SetBy::Files) | None => "",
+    };
+    format!("  {}: {when}{set_by}\n", name(zone.name.as_deref()))
 }
 
 fn name(name: Option<&str>) -> String {

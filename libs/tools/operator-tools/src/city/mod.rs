@@ -58,7 +58,7 @@ enum Action {
     #[command(mut_group("input", |input| input.required(true)))]
     #[command(mut_args(prominent), override_usage = "dronedispatch city check [OPTIONS] [FILE]...")]
     Check(CheckArgs),
-    /// Add no-fly zones to the present ones
+    /// Add no-fly zones to the present ones; `set` keeps them
     Add(AddArgs),
     /// Remove single no-fly zones
     Remove(RemoveArgs),
@@ -82,7 +82,7 @@ struct FileArgs {
     #[arg(long, value_name = "NAME", requires = "input")]
     name: Option<String>,
 
-    /// Replace the whole city, keeping none of its current chargers or zones
+    /// Replace the whole city, keeping none of its current chargers or zones, not even added ones
     #[arg(long, requires = "input")]
     replace: bool,
 
@@ -235,7 +235,7 @@ impl FileArgs {
     /// The city that the files would make. Without a system they are read as a whole city.
     async fn import(&self, battery_per_km: f64) -> anyhow::Result<Import> {
         let sources = self.sources()?;
-        let options = Options { name: self.name.clone(), now: unix_sec() };
+        let options = Options { name: self.name.clone(), now: unix_sec(), ..Options::default() };
         let current = async { self.system.connect(Effect::Harmless).await?.get::<ZonesConfig>(CITY).await };
         let unavailable = match current.await {
             Ok(current) => {
@@ -286,7 +286,7 @@ async fn act(action: &Action) -> anyhow::Result<()> {
         }
         Action::Show(args) => show(args).await,
         Action::Reset(system) => {
-            let api = system.connect(Effect::Destructive).await?;
+            let api = system.connect(Effect::Destructive).await?.printing_warnings();
             let status: Status = api.delete(CITY).await.map_err(with_advice)?;
             system.print(&status, "The default city is in use again.\n")
         }

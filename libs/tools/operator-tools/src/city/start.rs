@@ -1,11 +1,13 @@
 //! `dronedispatch up --city`: the files are checked before anything starts, and stored before any service reads the city.
 //!
-//! A restart with unchanged files keeps the stored city, so that it does not undo a zone that an operator has added meanwhile.
+//! A restart with unchanged files keeps the stored city, so that it does not undo an operator's changes. Changed files replace it, but
+//! keep the zones that came from no files, as `city set` does.
 
 use std::path::{Path, PathBuf};
 
 use city_file::{Import, Note, NoteKind, Options, Source};
 use city_store::{Follower, Origin, Snapshot};
+use domain::no_fly::SetBy;
 use domain::zones::ZonesConfig;
 use futures_util::future::BoxFuture;
 use kv_client::Kv;
@@ -24,6 +26,8 @@ const CHECKSUM_FILE_NAME: &str = "city-files.crc";
 /// The checked city of some files.
 #[derive(Debug)]
 pub struct StartingCity {
+    sources: Vec<Source>,
+    battery_per_km: f64,
     import: Import,
     default: ZonesConfig,
     checksum: String,
@@ -38,15 +42,26 @@ impl StartingCity {
     pub fn read(paths: &[PathBuf], layers: &Layers, default: ZonesConfig, battery_per_km: f64) -> anyhow::Result<Self> {
         let sources = layers.sources(paths)?;
         let checksum = checksum(&sources);
-        let options = Options { name: None, now: unix_sec() };
-        Ok(Self { import: files::whole_city(sources, &default, &options, battery_per_km)?, default, checksum })
+        let options = Options { now: unix_sec(), ..Options::default() };
+        let import = files::whole_city(sources.clone(), &default, &options, battery_per_km)?;
+        Ok(Self { sources, battery_per_km, import, default, checksum })
+    }
+
+    /// Reads the files again with the zones that stay from `stored`, which was unknown when they were checked.
+    fn keep_zones_of(&mut self, stored: &ZonesConfig) -> Result<(), city_file::Error> {
+        let earlier_zones = stored.no_fly.zones().to_vec();
+        if earlier_zones.iter().any(|zone| zone.set_by != Some(SetBy::Files)) {
+            let options = Options { name: None, now: unix_sec(), earlier_zones };
+            self.import = files::whole_city(self.sources.clone(), &self.default, &options, self.battery_per_km)?;
+        }
+        Ok(())
     }
 
     /// Stores the city, unless these files were stored before. Returns what to tell the user.
     ///
     /// # Errors
-    /// If the KV fails.
-    pub fn store<'a>(self, kv: &'a Kv, data_dir: &'a Path) -> BoxFuture<'a, anyhow::Result<String>> {
+    /// If the KV fails, or the zones that stay do not fit into the city.
+    pub fn store<'a>(mut self, kv: &'a Kv, data_dir: &'a Path) -> BoxFuture<'a, anyhow::Result<String>> {
         Box::pin(async move {
             let mut follower = Follower::new(self.default.clone());
             follower.refresh(kv, unix_sec()).await?;
@@ -57,11 +72,13 @@ impl StartingCity {
                     std::fs::read_to_string(data_dir.join(CHECKSUM_FILE_NAME)).is_ok_and(|last| last == self.checksum)
                 }
             };
-            let outcome = if is_unchanged && self.is_superseded_by(stored) {
+            let kept = self.keep_zones_of(&stored.city);
+            let outcome = if is_unchanged && (kept.is_err() || self.is_superseded_by(stored)) {
                 "The city's files are unchanged, so the stored city stays, although it differs from them. \
-                `dronedispatch city set --replace FILE…` applies them again.\n"
+                `dronedispatch city set FILE…` applies them again.\n"
                     .to_owned()
             } else {
+                kept?;
                 let summary = self.summary(&stored.city);
                 city_store::store(kv, stored, self.import.city).await?;
                 summary
@@ -112,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn added_zones_survive_a_new_folder_and_are_named_when_removed() {
+    async fn changes_survive_a_new_folder_and_are_named_when_undone() {
         let fake = FakeKv::start().await;
         let kv = fake.client();
         let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -131,5 +148,25 @@ mod tests {
         assert!(outcome.contains("the no-fly zone \"Fire\""), "{outcome}");
         assert!(outcome.contains("no longer stay in the area"), "{outcome}");
         assert_eq!(fake.value(CHECKSUM_KEY), Some(Value::from(bern().checksum)));
+    }
+
+    #[tokio::test]
+    async fn changed_files_keep_the_zones_that_came_from_no_files() {
+        for set_by in [Some(SetBy::Add), Some(SetBy::Setting), None] {
+            let (fake, folder) = (FakeKv::start().await, tempfile::tempdir().unwrap());
+            let mut stored = serde_json::to_value(bern().import.city).unwrap();
+            stored["no_fly"][0]["name"] = "Fire".into();
+            stored["no_fly"][0]["set_by"] = serde_json::to_value(set_by).unwrap();
+            stored["no_fly"][0].as_object_mut().unwrap().retain(|_, value| !value.is_null());
+            fake.set(ZONES_CONFIG, &stored);
+            fake.set(CHECKSUM_KEY, "of other files");
+            for _ in ["changed", "unchanged"] {
+                let outcome = bern().store(&fake.client(), folder.path()).await.unwrap();
+                assert!(outcome.contains("Kept from") || outcome.contains("are kept"), "{outcome}");
+                let city: ZonesConfig = fake.record(ZONES_CONFIG).unwrap();
+                let names: Vec<_> = city.no_fly.zones().iter().filter_map(|zone| zone.name.as_deref()).collect();
+                assert_eq!(names, ["Old town", "Hospital", "Fire"]);
+            }
+        }
     }
 }
