@@ -35,6 +35,11 @@ addWords({
     "{drone} è bloccato: la batteria non basta per raggiungere una ricarica.",
   ],
   "alert.drone_stranded.many": ["{count} drones are stranded: {names}", "{count} droni sono bloccati: {names}"],
+  "alert.order_late": ["The critical order {order} misses its deadline.", "L’ordine critico {order} non rispetta la scadenza."],
+  "alert.order_late.many": [
+    "{count} critical orders miss their deadlines: {names}",
+    "{count} ordini critici non rispettano la scadenza: {names}",
+  ],
   "alert.drone_outside_area": ["{drone} is outside the area.", "{drone} è fuori dall’area."],
   "alert.drone_outside_area.many": ["{count} drones are outside the area: {names}", "{count} droni sono fuori dall’area: {names}"],
   "alert.mission_interrupted": ["{drone} {does}: {why}.", "{drone} {does}: {why}."],
@@ -70,8 +75,14 @@ const EXACT = {
 
 const live = (values = {}) => `#live?${new URLSearchParams(values)}`;
 
-/** The order of a lost parcel, as people know it. */
+/** The order of an alert, as people know it. */
 export const orderName = (alert) => alert.reference ?? shortId(alert.delivery_id);
+
+/** The view of what an alert is about. */
+function hrefOf({ kind, drone_id: drone, delivery_id: order }) {
+  if (kind === "parcel_lost" || kind === "order_late") return live({ order });
+  return live(drone ? { drone } : {});
+}
 
 const severityOf = (alerts) => (alerts.every(({ severity }) => severity === "warning") ? "warning" : "critical");
 
@@ -95,12 +106,14 @@ function sentence(alert, trouble) {
 
 function lineOf(alert, drones) {
   const text = sentence(alert, drones.get(alert.drone_id)?.trouble);
-  if (alert.kind === "parcel_lost") return { key: alert.id, text, href: live({ order: alert.delivery_id }), parcel: alert };
-  return { key: alert.kind, text, href: live(alert.drone_id ? { drone: alert.drone_id } : {}) };
+  if (alert.kind === "parcel_lost") return { key: alert.id, text, href: hrefOf(alert), parcel: alert };
+  return { key: alert.kind, text, href: hrefOf(alert) };
 }
 
-function nameOf({ kind, drone_id: drone, no_fly_zone: zone, detail, message }) {
+function nameOf(alert) {
+  const { kind, drone_id: drone, no_fly_zone: zone, detail, message } = alert;
   if (!isWord(`alert.${kind}.many`)) return message;
+  if (kind === "order_late") return orderName(alert);
   const cause = kind === "mission_interrupted" ? reasonWords(detail) : zone;
   return cause ? `${drone} (${cause})` : drone;
 }
@@ -108,7 +121,7 @@ function nameOf({ kind, drone_id: drone, no_fly_zone: zone, detail, message }) {
 function groupOf(kind, alerts, count) {
   const [shown, more] = [alerts.map(nameOf).join(", "), count - alerts.length];
   const names = more ? t("alert.andMore", { names: shown, count: more }) : shown;
-  const href = live(kind === "drone_lost" ? { "fleet.status": "lost" } : { drone: alerts[0].drone_id ?? "" });
+  const href = kind === "drone_lost" ? live({ "fleet.status": "lost" }) : hrefOf(alerts[0]);
   const key = `alert.${kind}.many`;
   return { key: kind, text: isWord(key) ? t(key, { count, names }) : names, href };
 }

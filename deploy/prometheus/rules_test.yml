@@ -312,14 +312,15 @@ tests:
       - { series: 'gateway_alerts{kind="drone_lost",instance="b"}', values: "0 2 2 0 0" }
       - { series: 'gateway_alerts{kind="parcel_lost",instance="a"}', values: "0 1 1 1 0" }
       - { series: 'gateway_alerts{kind="drone_stranded",instance="a"}', values: "0 1 1 0 0" }
+      - { series: 'gateway_alerts{kind="order_late",instance="a"}', values: "0 1 1 0 0" }
       - { series: 'gateway_alerts{kind="drone_outside_area",instance="a"}', values: "0 1 1 0 0" }
       - { series: 'gateway_alerts{kind="mission_interrupted",instance="a"}', values: "0 1 1 0 0" }
       - { series: 'gateway_alerts{kind="city_unusable",instance="a"}', values: "0 1 1 0 0" }
     promql_expr_test:
-      - expr: count(ALERTS{alertname=~"DroneOutsideArea|MissionInterrupted",alertstate="firing"})
+      - expr: count(ALERTS{alertname=~"DroneOutsideArea|MissionInterrupted|OrderLate",alertstate="firing"})
         eval_time: 2m
-        exp_samples: [{ labels: "{}", value: 2 }]
-      - expr: count(ALERTS{alertname=~"FleetSilent|Drone.*|MissionInterrupted|ParcelLost|CityUnusable"})
+        exp_samples: [{ labels: "{}", value: 3 }]
+      - expr: count(ALERTS{alertname=~"FleetSilent|Drone.*|MissionInterrupted|ParcelLost|OrderLate|CityUnusable"})
         eval_time: 4m
         exp_samples: []
     alert_rule_test:

@@ -342,6 +342,12 @@ groups:
         annotations:
           summary: 'drones whose batteries reach no charger: {{ $value }}'
           description: '`dronedispatch alerts` names them. Somebody has to fetch them.'
+      - alert: OrderLate
+        expr: 'max(gateway_alerts{kind="order_late"}) > 0'
+        labels: { severity: page }
+        annotations:
+          summary: 'critical orders that miss their deadlines: {{ $value }}'
+          description: '`dronedispatch alerts` names them. Their `waits_for` says what holds them up.'
       - alert: DroneOutsideArea
         expr: 'max(gateway_alerts{kind="drone_outside_area"}) > 0'
         for: 1m

@@ -102,6 +102,7 @@ impl App {
                 clock: clock.clone(),
                 zones: zones.clone(),
                 observer,
+                deadlines: Arc::default(),
                 store: Arc::new(AlertStore::new(kv.clone(), zones.clone())),
                 slo_check: SloCheck::new(slo.clone(), move || mirror.orders()),
             }),

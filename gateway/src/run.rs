@@ -168,7 +168,8 @@ fn start_monitoring(config: &Config, app: &App, copier: Option<Arc<Copier>>, met
         feed::follow_drones(kv.clone(), zones.clone(), observer, app.feed.clone(), beat, shutdown)
     });
     tasks.spawn("delivery changes", NEVER, |beat, shutdown| {
-        feed::follow_deliveries(kv.clone(), app.stats.clone(), app.feed.clone(), copier, beat, shutdown)
+        let deadlines = app.alerts.deadlines.clone();
+        feed::follow_deliveries(kv.clone(), app.stats.clone(), app.feed.clone(), deadlines, copier, beat, shutdown)
     });
     tasks.spawn("cluster", NEVER, |beat, shutdown| {
         let (feed, store) = (app.feed.clone(), app.alerts.store.clone());

@@ -141,6 +141,17 @@ async fn an_earlier_receiver_gets_neither_start_nor_end_of_a_later_kind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_late_order_is_an_event_for_receivers_that_know_the_type() {
+    let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    distributor.register("old", &receiver.url(), &["alert_*"]).await;
+    distributor.restart_after("UPDATE destinations SET event_generation = 4").await;
+    distributor.register("new", &receiver.url(), &["alert_*"]).await;
+    end(&distributor, raise(&distributor, AlertKind::OrderLate));
+    assert_eq!(types(&receiver, 2).await, ["alert_ended", "alert_order_late"]);
+    assert_eq!(receivers(&distributor).await, ["new", "new"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn customers_get_no_alerts_by_pattern_rule_or_a_row_without_creator() {
     let mut distributor = Distributor::start_closed(&["--allow-nets=127.0.0.0/8,::1/128"]).await;
     let (shop, staff) = (Receiver::start().await, Receiver::start().await);

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Alerts;
+use super::deadlines::Suspects;
 use super::plan::Plan;
 use super::store::Snapshot;
 use crate::clock::aligned;
@@ -102,7 +103,7 @@ impl Reconciler {
             return None;
         }
         let last = self.alerts.store.last()?;
-        (last.stored.is_empty() && self.plan(&last).is_empty()).then_some(last)
+        (last.stored.is_empty() && self.plan(&last).is_empty() && self.suspects(&last).is_empty()).then_some(last)
     }
 
     fn update_gauges(&self, snapshot: &Snapshot) {
@@ -118,19 +119,31 @@ impl Reconciler {
         plan.unwrap_or_default()
     }
 
+    fn suspects(&self, snapshot: &Snapshot) -> Suspects {
+        self.alerts.deadlines.suspects(&snapshot.stored, (self.alerts.clock)())
+    }
+
     /// Raises and ends alerts, unless another gateway holds the lock.
     async fn reconcile(&mut self, snapshot: &Snapshot) -> Result<(), KvError> {
-        let plan = self.plan(snapshot);
+        let mut plan = self.plan(snapshot);
+        let suspects = self.suspects(snapshot);
+        let is_settled = plan.is_empty() && suspects.is_empty();
         let keeps_lock = plan.has_active && self.lock.is_some();
-        if plan.is_empty() && !keeps_lock {
+        if is_settled && !keeps_lock {
             self.lock = None;
             return Ok(());
         }
-        if !self.hold_lock().await? || plan.is_empty() {
+        if !self.hold_lock().await? || is_settled {
             return Ok(());
         }
-        self.alerts.observer.refresh(&self.alerts.kv).await?;
-        self.write(self.plan(snapshot)).await
+        if !plan.is_empty() {
+            self.alerts.observer.refresh(&self.alerts.kv).await?;
+            plan = self.plan(snapshot);
+        }
+        let orders = self.alerts.deadlines.confirm(&self.alerts.kv, suspects, (self.alerts.clock)()).await?;
+        plan.raise.extend(orders.raise);
+        plan.end.extend(orders.end);
+        self.write(plan).await
     }
 
     /// Takes or renews the lock. Returns whether this gateway holds it.
@@ -180,9 +193,10 @@ impl Reconciler {
 
 fn log(alert: &Alert) {
     let (id, kind, drone) = (&alert.id.0, alert.kind.name(), alert.drone_id.as_deref());
+    let order = alert.delivery_id.as_deref();
     if alert.ended_at.is_some() {
-        tracing::info!(id, kind, drone, "alert ended");
+        tracing::info!(id, kind, drone, order, "alert ended");
     } else {
-        tracing::warn!(id, kind, drone, zone = alert.no_fly_zone.as_deref(), "alert raised");
+        tracing::warn!(id, kind, drone, order, zone = alert.no_fly_zone.as_deref(), "alert raised");
     }
 }

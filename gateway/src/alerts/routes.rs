@@ -34,7 +34,7 @@ struct AlertQuery {
     /// The largest number of alerts of each kind to return.
     #[schemars(range(min = 0, max = LIMIT_MAX), extend("default" = LIMIT_DEFAULT))]
     limit: Option<usize>,
-    /// List the alerts about drones and parcels that have ended in the last 30 days, instead of those that last.
+    /// List the alerts about drones, parcels and orders that have ended in the last 30 days, instead of those that last.
     #[serde(default)]
     ended: bool,
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Feed;
 use super::mirror::{ClusterState, DRONES_MAX, OTHERS_MAX, Record};
-use crate::alerts::{AlertStore, DISPATCHER_GRACE, Observer};
+use crate::alerts::{AlertStore, DISPATCHER_GRACE, Deadlines, Observer};
 use crate::archive::Copier;
 use crate::clock::Clock;
 use crate::kv::quorum::has_quorum;
@@ -120,6 +120,7 @@ pub(crate) async fn follow_deliveries(
     kv: Kv,
     stats: Arc<Stats>,
     feed: Arc<Feed>,
+    deadlines: Arc<Deadlines>,
     copier: Option<Arc<Copier>>,
     beat: Heartbeat,
     shutdown: Shutdown,
@@ -129,15 +130,18 @@ pub(crate) async fn follow_deliveries(
         if let Some(copier) = &copier {
             copier.note_gap();
         }
-        load_deliveries(&kv, &feed).await
+        load_deliveries(&kv, &feed).await?;
+        deadlines.note_gap();
+        Ok(())
     };
-    follow(
+    let following = follow(
         &kv,
         DELIVERY_PREFIX,
         load,
         |is_followed| stats.set_followed(is_followed),
         |change| {
             stats.add_change(&change);
+            deadlines.add_change(&change);
             if let Some(copier) = &copier {
                 copier.add_change(&change);
             }
@@ -145,8 +149,11 @@ pub(crate) async fn follow_deliveries(
         },
         &beat,
         &shutdown,
-    )
-    .await;
+    );
+    tokio::select! {
+        () = following => {}
+        () = deadlines.scan_after_gaps(&kv) => {}
+    }
 }
 
 /// Loads everything with `load`, then calls `apply` for each change below `prefix`. Calls `followed` with

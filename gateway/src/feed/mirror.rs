@@ -64,7 +64,7 @@ pub(super) struct ClusterState {
     /// A short text that changes with the city; absent until the gateway has read one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) city: Option<String>,
-    /// The newest alerts about drones, parcels and the city.
+    /// The newest alerts about drones, parcels, orders and the city.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) alerts: Option<AlertList>,
     /// The stop of the whole fleet.

@@ -10,7 +10,7 @@ use kv_client::testing::{FakeKv, Fault};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::world::{World, status_and_json};
+use crate::world::{World, an_order, status_and_json};
 
 fn set_drone(kv: &FakeKv, number: u32, status: DroneStatus, seen_at: f64) {
     let drone = Drone { status, seen_at: Some(seen_at), ..Drone::new(number, &ZonesConfig::rome(2, 2).unwrap()) };
@@ -133,4 +133,58 @@ async fn the_list_includes_the_alerts_that_are_not_stored() {
     world.kv.silence_nodes(2);
     let list = until_count(&world, "kind=kv_unavailable", 1).await;
     assert_eq!(list["items"][0]["detail"], "only 1 of 3 KV nodes respond");
+}
+
+/// Stores an open order with these further fields.
+fn set_order(kv: &FakeKv, id: &str, fields: &Value) {
+    let mut order = an_order();
+    let base = json!({"id": id, "status": "pending", "timestamp": 1, "priority": "critical", "deadline": 4e9});
+    for part in [&base, fields] {
+        order.as_object_mut().unwrap().extend(part.as_object().unwrap().clone());
+    }
+    kv.set(&keys::open(id), &json!({"id": id, "timestamp": 1}));
+    kv.set(&keys::delivery(id), &order);
+}
+
+fn order_ids(list: &Value) -> Vec<&str> {
+    let mut ids: Vec<_> =
+        list["items"].as_array().unwrap().iter().map(|alert| alert["delivery_id"].as_str().unwrap()).collect();
+    ids.sort_unstable();
+    ids
+}
+
+#[tokio::test]
+async fn a_critical_order_has_one_alert_from_its_first_late_estimate_to_its_end() {
+    let world = World::with_gateways(2).await;
+    set_order(&world.kv, "in-time", &json!({"delivery_eta": 4e9}));
+    set_order(&world.kv, "high", &json!({"delivery_eta": 5e9, "priority": "high"}));
+    let on_board = json!({"status": "in_flight", "leg": "to_destination", "delivery_eta": 5e9, "reference": "blood"});
+    set_order(&world.kv, "a", &on_board);
+    let raised = until_count(&world, "kind=order_late", 1).await["items"][0].take();
+    let expected = [json!("a"), json!("blood"), json!(4e9), json!("critical")];
+    assert_eq!(["delivery_id", "reference", "deadline", "severity"].map(|field| raised[field].clone()), expected);
+
+    // The alert of the second order shows that the gateways have seen the first one recover.
+    set_order(&world.kv, "a", &json!({"delivery_eta": 3e9}));
+    set_order(&world.kv, "b", &json!({"delivery_eta": 5e9}));
+    assert_eq!(order_ids(&until_count(&world, "kind=order_late", 2).await), ["a", "b"]);
+
+    let world = World::on(world.stop().await, 1, &[]).await;
+    set_order(&world.kv, "a", &json!({"status": "delivered"}));
+    let ended = until_count(&world, "kind=order_late&ended=true", 1).await;
+    assert_eq!(ended["items"][0]["id"], raised["id"]);
+    assert_eq!(order_ids(&until_count(&world, "kind=order_late", 1).await), ["b"]);
+}
+
+#[tokio::test]
+async fn an_order_without_an_estimate_is_late_at_its_deadline_however_old_it_is() {
+    let soon = service::clock::unix_sec() + 1.0;
+    let world = World::prepared(&[], |kv| {
+        set_order(kv, "0-passed", &json!({"deadline": 1.1e9}));
+        set_order(kv, "0-passing", &json!({"deadline": soon}));
+        set_order(kv, "0-cancelled", &json!({"deadline": 1.1e9, "status": "cancelled"}));
+        (0..1_100).for_each(|number| set_order(kv, &format!("1-{number}"), &json!({})));
+    })
+    .await;
+    assert_eq!(order_ids(&until_count(&world, "kind=order_late", 2).await), ["0-passed", "0-passing"]);
 }

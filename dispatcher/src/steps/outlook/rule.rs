@@ -7,6 +7,7 @@
 use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
 
+use domain::alert::misses_deadline;
 use domain::delivery::{Delivery, Leg, Outlook, WAITS_FOR_ITS_TIME};
 use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
@@ -297,7 +298,10 @@ pub(crate) fn is_news(order: &Delivery, new: &Outlook, now: f64, written_ago_sec
     };
     // The text after the semicolon is a countdown, so it is not part of the reason.
     let reason = |text: &Option<String>| text.as_ref().and_then(|text| text.split(';').next().map(str::to_owned));
-    moved(order.pickup_eta, new.pickup_at)
+    // Gateways raise an alert from the stored estimate, so the smallest shift across the deadline counts.
+    let turns_late = misses_deadline(order, new.delivery_at) && !misses_deadline(order, order.delivery_eta);
+    turns_late
+        || moved(order.pickup_eta, new.pickup_at)
         || moved(order.delivery_eta, new.delivery_at)
         || reason(&order.waits_for) != reason(&new.waits_for)
         || (order.waits_for != new.waits_for && written_ago_sec >= OUTLOOK_REWORD_SEC)
@@ -447,5 +451,14 @@ mod tests {
         assert!(news(&outlook(140.0, "no light drone free; next in 30 s"), 10.0));
         assert!(news(&outlook(140.0, "no light drone in service"), 0.0));
         assert!(news(&Outlook::default(), 0.0));
+    }
+
+    #[test]
+    fn the_smallest_shift_across_the_deadline_is_written() {
+        let arriving = |at: f64| Outlook { delivery_at: Some(at), ..Outlook::default() };
+        for (stored, new, is_written) in [(999.0, 1_000.0, false), (999.0, 1_001.0, true), (1_001.0, 1_002.0, false)] {
+            let order = Delivery { deadline: Some(1_000.0), ..order("a", HERE, 1.0) }.expecting(arriving(stored));
+            assert_eq!(is_news(&order, &arriving(new), 100.0, 0.0), is_written, "{stored} to {new}");
+        }
     }
 }

@@ -18,10 +18,12 @@ pub(crate) const ALERT_EVENTS: [&str; 6] = [
 ];
 /// Those of a later generation.
 pub(crate) const FLIGHT_ALERT_EVENTS: [&str; 2] = ["alert_drone_outside_area", "alert_mission_interrupted"];
+/// Those of the generation after that.
+pub(crate) const ORDER_ALERT_EVENTS: [&str; 1] = ["alert_order_late"];
 
 /// The type of the event with which `alert` begins, if it has one.
 pub(crate) fn start_type(alert: &Alert) -> Option<&'static str> {
-    let mut names = ALERT_EVENTS.into_iter().chain(FLIGHT_ALERT_EVENTS);
+    let mut names = ALERT_EVENTS.into_iter().chain(FLIGHT_ALERT_EVENTS).chain(ORDER_ALERT_EVENTS);
     names.find(|name| name.strip_prefix("alert_") == Some(alert.kind.name()))
 }
 

@@ -46,6 +46,7 @@ const ALERTS: &Described = &[
     ("alert_drone_stranded", "A drone is stranded"),
     ("alert_drone_outside_area", "A drone has left the city's area"),
     ("alert_mission_interrupted", "A drone cannot go on safely"),
+    ("alert_order_late", "A critical order misses its deadline"),
     ("alert_ended", "The alert with this `id` has ended"),
 ];
 const WORKFLOWS: &Described = &[

@@ -7,7 +7,7 @@ use distributor_api::Creator;
 use serde::{Deserialize, Serialize};
 use workflow_api::progress::ProgressType;
 
-use super::alert::{ALERT_EVENTS, FLIGHT_ALERT_EVENTS};
+use super::alert::{ALERT_EVENTS, FLIGHT_ALERT_EVENTS, ORDER_ALERT_EVENTS};
 use super::event::matches;
 use crate::model::destinations::delivery_health::DESTINATION_EVENTS;
 
@@ -25,7 +25,7 @@ pub(crate) struct Family {
 }
 
 /// All later families, oldest first. A released entry never changes.
-pub(crate) const ADDED: [Family; 4] = [
+pub(crate) const ADDED: [Family; 5] = [
     Family { generation: Generation(1), prefix: "alert_", names: &ALERT_EVENTS, is_for_staff: true, is_opt_in: false },
     Family {
         generation: Generation(2),
@@ -46,6 +46,13 @@ pub(crate) const ADDED: [Family; 4] = [
         generation: Generation(4),
         prefix: "alert_",
         names: &FLIGHT_ALERT_EVENTS,
+        is_for_staff: true,
+        is_opt_in: false,
+    },
+    Family {
+        generation: Generation(5),
+        prefix: "alert_",
+        names: &ORDER_ALERT_EVENTS,
         is_for_staff: true,
         is_opt_in: false,
     },

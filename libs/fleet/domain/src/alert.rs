@@ -1,6 +1,6 @@
 //! Alerts: problems that need an operator's attention now.
 //!
-//! An alert about drones or a parcel is a record in the KV. While it lasts, its key is [`keys::open_alert`] of its subject, so a subject
+//! An alert about drones, a parcel or an order is a record in the KV. While it lasts, its key is [`keys::open_alert`] of its subject, so a subject
 //! has one alert however many programs notice it. It ends by a compare-and-swap that sets `ended_at`, and then moves to
 //! [`keys::ended_alert`]. The other kinds are computed on request and never stored, because the KV itself may be what fails.
 
@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::delivery::{Delivery, DeliveryStatus, REASON_DRONE_LOST};
 use crate::geo::Point;
 use crate::keys;
+use crate::priority::Priority;
 
 /// How long an ended alert stays in the KV.
 pub const KEEP_ENDED: Duration = Duration::from_hours(30 * 24);
@@ -36,6 +37,8 @@ pub enum AlertKind {
     DroneLost,
     /// A drone's battery reaches no charger.
     DroneStranded,
+    /// A critical order is estimated to arrive after its deadline, or is still open then. It lasts until the order ends.
+    OrderLate,
     /// A drone's position lies outside the area of a city with `stay_in_area`.
     DroneOutsideArea,
     /// A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely; or it has `faults`.
@@ -50,7 +53,7 @@ pub enum AlertKind {
 
 impl AlertKind {
     /// All kinds, the most severe first.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::KvUnavailable,
         Self::NoDispatcher,
         Self::FleetSilent,
@@ -58,6 +61,7 @@ impl AlertKind {
         Self::ParcelLost,
         Self::DroneLost,
         Self::DroneStranded,
+        Self::OrderLate,
         Self::DroneOutsideArea,
         Self::MissionInterrupted,
         Self::FleetStopped,
@@ -76,6 +80,7 @@ impl AlertKind {
             Self::ParcelLost => "parcel_lost",
             Self::DroneLost => "drone_lost",
             Self::DroneStranded => "drone_stranded",
+            Self::OrderLate => "order_late",
             Self::DroneOutsideArea => "drone_outside_area",
             Self::MissionInterrupted => "mission_interrupted",
             Self::FleetStopped => "fleet_stopped",
@@ -94,7 +99,8 @@ impl AlertKind {
             | Self::DroneInNoFlyZone
             | Self::ParcelLost
             | Self::DroneLost
-            | Self::DroneStranded => Severity::Critical,
+            | Self::DroneStranded
+            | Self::OrderLate => Severity::Critical,
             Self::DroneOutsideArea
             | Self::MissionInterrupted
             | Self::FleetStopped
@@ -163,7 +169,7 @@ impl fmt::Display for AlertId {
 /// Something that an operator must know of.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Alert {
-    /// For a lost parcel the order's id, for other alerts about drones a UUID, and otherwise the kind.
+    /// For a lost parcel the order's id, for other alerts about drones or orders a UUID, and otherwise the kind.
     pub id: AlertId,
     /// What it is about.
     #[serde(flatten, serialize_with = "write_kind", deserialize_with = "read_kind")]
@@ -187,7 +193,7 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub drone_id: Option<String>,
-    /// The order whose parcel is lost, or whose mission is interrupted.
+    /// The order that is late, whose parcel is lost, or whose mission is interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub delivery_id: Option<String>,
@@ -195,6 +201,10 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub reference: Option<String>,
+    /// The deadline of a late order, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub deadline: Option<f64>,
     /// The drone's last known position when the alert began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Point")]
@@ -236,6 +246,7 @@ impl Alert {
             drone_id: None,
             delivery_id: None,
             reference: None,
+            deadline: None,
             position: None,
             reported_at: None,
             no_fly_zone: None,
@@ -263,6 +274,18 @@ impl Alert {
         })
     }
 
+    /// The alert for an order that is [late](late_after) at `now` (Unix seconds). It has no id yet. `None` for any other order.
+    #[must_use]
+    pub fn of_late_order(order: &Delivery, now: f64) -> Option<Self> {
+        late_after(order).is_some_and(|at| now > at).then(|| Self {
+            drone_id: order.drone_id.clone(),
+            delivery_id: Some(order.id.clone()),
+            reference: order.reference.get().cloned(),
+            deadline: order.deadline,
+            ..Self::new(AlertKind::OrderLate, format!("The critical order {} misses its deadline.", order.id))
+        })
+    }
+
     /// The alert after it has ended at `now` (Unix seconds).
     #[must_use]
     pub fn ended(self, now: f64) -> Self {
@@ -277,6 +300,20 @@ impl Alert {
         let by = by.to_owned();
         Self { acknowledged: Some(Acknowledgement { by, at: now }), ..self.ended(now) }
     }
+}
+
+/// The time after which an open, critical order counts as late, Unix seconds: its deadline, or any time once its estimate misses that.
+/// `None` for an order that cannot raise this alert.
+#[must_use]
+pub fn late_after(order: &Delivery) -> Option<f64> {
+    let deadline = order.deadline.filter(|_| order.status.is_open() && order.priority == Some(Priority::Critical))?;
+    Some(if misses_deadline(order, order.delivery_eta) { f64::NEG_INFINITY } else { deadline })
+}
+
+/// Whether an arrival at `eta`, Unix seconds, is after the deadline of `order`.
+#[must_use]
+pub fn misses_deadline(order: &Delivery, eta: Option<f64>) -> bool {
+    order.deadline.zip(eta).is_some_and(|(deadline, eta)| eta > deadline)
 }
 
 /// The key of a lost parcel's alert until it is acknowledged.

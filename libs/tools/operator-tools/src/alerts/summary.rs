@@ -22,6 +22,7 @@ fn group(alerts: &[Alert], count: usize) -> String {
         AlertKind::ParcelLost => "parcels are lost",
         AlertKind::DroneLost => "drones are lost",
         AlertKind::DroneStranded => "drones are stranded",
+        AlertKind::OrderLate => "critical orders miss their deadlines",
         AlertKind::DroneOutsideArea => "drones are outside the area",
         AlertKind::MissionInterrupted => "missions are interrupted",
         other => other.name(),

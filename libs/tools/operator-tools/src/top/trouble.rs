@@ -116,12 +116,12 @@ mod tests {
             lines.map(|(_, text)| text.split_whitespace().collect::<Vec<_>>().join(" ") + "\n").collect::<String>()
         };
 
-        for text in [screen(&view, (80, 24)), dashboard.text()] {
+        for text in [screen(&view, (80, 25)), dashboard.text()] {
             let grouped = "! 1000 drones are lost: drone-1000, drone-999, drone-998 and 997 more\n";
             assert!(text.contains(grouped) && !text.contains('\x1b'), "{text}");
-            assert_eq!(text.lines().filter(|line| line.starts_with("! ")).count(), 12, "{text}");
+            assert_eq!(text.lines().filter(|line| line.starts_with("! ")).count(), AlertKind::ALL.len(), "{text}");
         }
-        let wide = screen(&view, (80, 24));
+        let wide = screen(&view, (80, 25));
         assert!(wide.contains(">drone-1 lost - - - 42 silent\ndrone-3 busy - 11 - - holds: no_fly_zone\n"), "{wide}");
         assert!(wide.contains("drone-2 idle - 80 - 1 out of service\n"), "{wide}");
         let small = screen(&view, (46, 14));
