@@ -1,4 +1,4 @@
-// Ends an order whose parcel is on board: as failed, or as delivered by hand.
+// Ends an order as delivered by other means, or as failed if its parcel is on board.
 
 import { choiceField, confirmAction, reasonField, reasonOf } from "/dashboard/control-dialog.js";
 import { shortId } from "/dashboard/format.js";
@@ -14,17 +14,17 @@ addWords({
   ],
   "end.status": ["What has become of the parcel?", "Che ne è stato del pacco?"],
   "end.status.failed": ["It does not arrive: the order fails", "Non arriva: l’ordine fallisce"],
-  "end.status.delivered": ["It was handed over by hand", "È stato consegnato a mano"],
+  "end.status.delivered": ["It has arrived, or was handed over by hand", "È arrivato, o è stato consegnato a mano"],
   "end.reason": ["Reason, which the customer can read", "Motivo, visibile al cliente"],
   "end.yes": ["Yes, end it", "Sì, concludilo"],
   "end.done": ["The order is ended.", "L’ordine è concluso."],
 });
 
-export function endOrder(id) {
+export function endOrder(id, isOnBoard) {
   confirmAction({
     name: "end",
     values: { id: shortId(id) },
-    fields: [choiceField("status", "end.status", ["failed", "delivered"]), reasonField("end.reason", true)],
+    fields: [choiceField("status", "end.status", isOnBoard ? ["failed", "delivered"] : ["delivered"]), reasonField("end.reason", true)],
     send: (form) => request(`${orderPath(id)}/end`, { body: { status: form.get("status"), reason: reasonOf(form) } }),
   });
 }
