@@ -99,7 +99,8 @@ class Run {
   /// Places an order like a careful client: with an idempotency key, and again when there is no answer.
   async order() {
     await this.until(currentCity);
-    const order = { key: `experiment-${crypto.randomUUID?.() ?? Math.random()}`, trip: currentCity().exampleTrip() };
+    // The prefix of the key marks the order as made up, so that no real fleet flies it.
+    const order = { key: `ordergen-experiment-${crypto.randomUUID?.() ?? Math.random()}`, trip: currentCity().exampleTrip() };
     insist(order.trip, "exp.noTrip");
     await this.until(async () => ((order.id = (await this.post(order)).id), true), 20_000);
     this.orders.push(order);

@@ -8,6 +8,7 @@ addWords({
   "reason.out_of_area": ["outside the area that is served", "fuori dall’area servita"],
   "reason.no_fly_zone": ["in a no-fly zone", "in una zona con divieto di volo"],
   "reason.out_of_range": ["too far for any drone", "troppo lontano per ogni drone"],
+  "reason.made_up": ["made up for the demo", "inventato per la demo"],
   "reason.drone_lost": ["its drone was lost", "il suo drone è andato perso"],
   "reason.ended_by_operator": ["ended by an operator", "concluso da un operatore"],
   "reason.drone_recalled": ["its drone was called back", "il suo drone è stato richiamato"],

@@ -2,7 +2,7 @@
 
 const MILLION = 1_000_000;
 const RESPONSES_MAX = 7200; // of GET /stats, two a second
-const NOT_OURS = new Set(["out_of_area", "out_of_range", "no_fly_zone"]);
+const NOT_OURS = new Set(["out_of_area", "out_of_range", "no_fly_zone", "made_up"]);
 /** For each `until`: the page's name for it, its figures in GET /stats, and the times of an order that show that it was reached. */
 const STATES = {
   assigned: { kind: "assign", figures: "assign", times: ["assigned", "pickedUp", "delivered"] },

@@ -29,6 +29,7 @@ const STEPS = [
 
 /** Starts it with a trip that suits the city, and opens its first step. */
 export async function startExample() {
+  if ((await request("/fleet/kind")).kind === "real") return notice(() => word("example.realFleet"));
   const trip = (currentCity() ?? new City(await request("/zones"))).exampleTrip();
   if (!trip) return notice(() => word("example.noTrip"));
   const run = await send("POST", "/workflows", { id: "example", steps: STEPS, input: trip });

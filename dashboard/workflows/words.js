@@ -23,6 +23,7 @@ addViewWords({
     "Ancora nessuna. Avvia l’esempio, che ordina un volo dopo la tua approvazione, o un tuo flusso con «dronedispatch workflow start FILE».",
   ],
   example: ["Run an example", "Avvia un esempio"],
+  "example.realFleet": ["The example makes up an order, and this fleet is real.", "L’esempio inventa un ordine, e questa flotta è reale."],
   "example.noTrip": ["The example needs a city with two open places.", "L’esempio richiede una città con due luoghi accessibili."],
 
   "is.pending": ["not started", "da avviare"],

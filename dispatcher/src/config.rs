@@ -7,12 +7,14 @@ use clap::builder::NonEmptyStringValueParser;
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::drone::FEAS_MISS_SET_MAX;
 use domain::energy::EnergyModel;
+use domain::fleet_kind::{FleetKind, Simulator};
 use domain::keys;
 use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive, switch};
 use service::traces::TraceArgs;
 
+use crate::limits::MIRROR_DRONES_MAX;
 use crate::policy::Policy;
 use crate::rules::{Autoscale, Pace, Rules};
 
@@ -163,9 +165,14 @@ pub struct Config {
     pub speed_base_kmh: f64,
 
     /// Simulated flight seconds per real second; must match drone-sim. Used for the estimates of POLICY=optimal
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+    /// [default: 28, or 1 on real data]
+    #[arg(long, env = "TIME_SCALE", value_parser = positive, value_name = "FACTOR",
         help_heading = "Flight")]
-    pub time_scale: f64,
+    pub time_scale: Option<f64>,
+
+    /// Only the single process knows that it runs no simulator.
+    #[arg(skip)]
+    pub simulator: Simulator,
 
     /// Battery gained per tick at a charge point, percent; must match drone-sim. Used for the estimates of
     /// POLICY=optimal
@@ -178,7 +185,7 @@ pub struct Config {
         help_heading = "Flight")]
     pub drone_tick_sec: f64,
 
-    /// Maximum size of the active fleet
+    /// Maximum size of the active fleet in a demo; real data have no limit
     #[arg(long, env = "DRONE_POOL_MAX", default_value = "20", value_parser = at_least_one)]
     pub drone_pool_max: usize,
 
@@ -214,14 +221,25 @@ pub struct Config {
 }
 
 impl Config {
-    /// The rules of dispatching, without addresses and names.
+    /// The rules of dispatching in a demo, without addresses and names.
     #[must_use]
     pub fn rules(&self) -> Rules {
+        self.rules_for(FleetKind::Demo)
+    }
+
+    /// The rules for data of this kind.
+    #[must_use]
+    pub fn rules_for(&self, kind: FleetKind) -> Rules {
+        // The same variable sizes the simulator, and every start of the demo sets it.
+        let pool_max = match kind {
+            FleetKind::Demo => self.drone_pool_max,
+            FleetKind::Real => MIRROR_DRONES_MAX,
+        };
         Rules {
             trusts_drones: !self.door.security.is_on(),
             energy: EnergyModel { battery_per_km: self.battery_per_km, safety_margin_pct: self.safety_margin_pct },
             pace: Pace {
-                time_scale: self.time_scale,
+                time_scale: kind.time_scale(self.time_scale),
                 speed_base_kmh: self.speed_base_kmh,
                 charge_pct_per_sec: self.charge_per_tick / self.drone_tick_sec,
             },
@@ -242,7 +260,7 @@ impl Config {
             max_assign_per_round: self.max_assign_per_round,
             autoscale: (!self.autoscale_disabled).then_some(Autoscale {
                 base_active: self.base_active,
-                pool_max: self.drone_pool_max,
+                pool_max,
                 scale_ratio: self.scale_ratio,
             }),
             debug_charge: self.debug_charge,

@@ -37,6 +37,7 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use bus::Bus;
+use domain::fleet_kind::PerKind;
 use kv_client::Options;
 use service::auth::Right;
 use service::http::{Routes, Server, health, serve_router};
@@ -102,6 +103,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     .repositioning(config.reposition)
     .locking(config.assign_locks)
     .assigning_automatically(config.auto_assign)
+    .following_kind(PerKind::new(|kind| config.rules_for(kind)), config.simulator)
     .gated(&kv)
     .traced(tracer.clone());
     let tick = Duration::from_millis(config.assigner_tick_ms);

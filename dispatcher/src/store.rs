@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use city_store::{Found, Source};
+use domain::fleet_kind::FleetKind;
 use kv_client::{BatchOp, Kv, KvError, OpResult, Page, Version, op};
 use serde_json::Value;
 
@@ -52,5 +53,23 @@ impl Source for CitySource<'_> {
 
     async fn has_keys(&self, prefix: &str) -> Result<bool, KvError> {
         Ok(!self.0.scan(prefix, None, 1).await?.items.is_empty())
+    }
+}
+
+/// A store as the source of the data's kind.
+pub(crate) struct KindSource<'a>(pub(crate) &'a dyn Store);
+
+#[async_trait]
+impl kind_store::Store for KindSource<'_> {
+    async fn read(&self, key: &str) -> Result<Option<Found>, KvError> {
+        self.0.get_text(key).await
+    }
+
+    async fn page(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page<Value>, KvError> {
+        self.0.scan(prefix, after, limit).await
+    }
+
+    async fn swap(&self, key: &str, expected: Option<&Version>, new: FleetKind) -> Result<bool, KvError> {
+        CitySource(self.0).swap(key, expected, &serde_json::json!(new)).await
     }
 }

@@ -94,9 +94,10 @@ pub struct Config {
     pub slo_file: Option<PathBuf>,
 
     /// Simulated flight seconds per real second; must match the gateway. Scales the built-in order objectives
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+    /// [default: 28, or 1 on real data]
+    #[arg(long, env = "TIME_SCALE", value_parser = positive, value_name = "FACTOR",
         help_heading = "Reports")]
-    pub time_scale: f64,
+    pub time_scale: Option<f64>,
 
     /// Comma-separated internal networks that all destinations, including customers', may reach even without TLS, such
     /// as 10.1.0.0/16

@@ -7,6 +7,7 @@ use std::time::Duration;
 use access::{Access, KeySource};
 use anyhow::Context;
 use db_service::{Location, OPTIONAL, Runtime, SecondServer, Settings};
+use domain::fleet_kind::{FleetKind, PerKind};
 use jobs::lanes::CAREFUL;
 use outbound::Outbound;
 use prometheus_client::metrics::gauge::Gauge;
@@ -155,6 +156,7 @@ fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
 }
 
 /// The objectives for orders.
-fn objectives(file: Option<&Path>, time_scale: f64) -> anyhow::Result<Spec> {
-    Spec::load(file, time_scale).with_context(|| format!("SLO_FILE {:?}", file.unwrap_or(Path::new(""))))
+fn objectives(file: Option<&Path>, time_scale: Option<f64>) -> anyhow::Result<PerKind<Spec>> {
+    PerKind::try_new(|kind: FleetKind| Spec::load(file, kind.time_scale(time_scale)))
+        .with_context(|| format!("SLO_FILE {:?}", file.unwrap_or(Path::new(""))))
 }

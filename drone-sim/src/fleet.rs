@@ -12,6 +12,7 @@ use std::time::Duration;
 use city_store::{Follower, Origin};
 use domain::control::stops::{Stop, Stops};
 use domain::drone::{Drone, number_of};
+use domain::fleet_kind::{FleetKind, Simulator};
 use domain::keys::{self, STOP_PREFIX};
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
 use kv_api::MAX_BATCH_OPS;
@@ -53,6 +54,20 @@ pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Re
         {
             return city.snapshot().require_known();
         }
+    }
+}
+
+/// Whether the data are real.
+pub(crate) async fn kind(kv: &Kv) -> Result<FleetKind, KvError> {
+    Ok(kind_store::settle(kv, Simulator::MayRun, None).await?.kind())
+}
+
+/// As [`register`], but on real data it creates nothing, and returns `None`. Data that become real in between stay so, because the key
+/// says it, and the dispatcher deletes these records.
+pub(crate) async fn register_in_demo(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<Option<usize>, KvError> {
+    match kind(kv).await? {
+        FleetKind::Demo => register(kv, numbers, zones).await.map(Some),
+        FleetKind::Real => Ok(None),
     }
 }
 

@@ -7,6 +7,7 @@
 //! - The dispatcher assigns deliveries and notices arrivals. After registration, this service writes only
 //!   `pos`, `battery`, `at_charge`, `charge_since`, `charge_queue` and the times of its reports.
 //! - Several processes may fly the fleet together, each its part ([`Shard`]).
+//! - On [real data](domain::fleet_kind) it writes no drone, and stays ready. It resumes when they are a demo again.
 //! - Without the broker, drones fly on. Without the KV they wait, and then continue from its state.
 //!
 //! Modules:
@@ -26,6 +27,7 @@ use access::{Access, KeySource};
 use anyhow::Context;
 use bus::{Bus, Topic};
 use city_store::Follower;
+use domain::fleet_kind::{DEMO_COMMAND, FleetKind};
 use domain::zones::ZonesConfig;
 use kv_client::{Kv, KvError, Options};
 use rand::RngExt;
@@ -69,6 +71,9 @@ const KV_BACKOFF_MIN: Duration = Duration::from_millis(100);
 
 /// Longest pause (before jitter) after the KV did not respond.
 const KV_BACKOFF_MAX: Duration = Duration::from_secs(2);
+
+/// How often it reads whether the data are real.
+const KIND_EVERY: Duration = Duration::from_secs(1);
 
 /// Largest request body, bytes: nothing here takes one.
 const BODY_LIMIT_BYTES: usize = 1_024;
@@ -149,12 +154,35 @@ impl Ticker {
 
     async fn fly(&mut self, beat: &Heartbeat, shutdown: &Shutdown) {
         let kv = self.kv.clone();
-        let city = self.await_city(beat, shutdown).await;
+        loop {
+            let city = self.await_city(beat, shutdown).await;
+            match self.retry_until_done(beat, "kind of the data", || fleet::kind(&kv)).await {
+                FleetKind::Demo => self.simulate(beat, city).await,
+                FleetKind::Real => self.idle(beat).await,
+            }
+        }
+    }
+
+    /// Does nothing until the data are a demo again.
+    async fn idle(&mut self, beat: &Heartbeat) {
+        tracing::warn!(
+            "the data belong to a real fleet, so no drone is simulated; `{DEMO_COMMAND}` makes them a demo again"
+        );
+        self.metrics.set_drones(std::iter::empty());
+        let kv = self.kv.clone();
+        while self.retry_until_done(beat, "kind of the data", || fleet::kind(&kv)).await == FleetKind::Real {
+            beat.ok();
+            tokio::time::sleep(KIND_EVERY).await;
+        }
+    }
+
+    /// Registers and flies the fleet until the data are real.
+    async fn simulate(&mut self, beat: &Heartbeat, city: Follower) {
+        let kv = self.kv.clone();
         let zones = ZonesConfig::clone(&city.snapshot().in_force);
         let part = self.config.part();
-        let created = self
-            .retry_until_done(beat, "registration", async || fleet::register(&kv, part.numbers(), &zones).await)
-            .await;
+        let register = || fleet::register_in_demo(&kv, part.numbers(), &zones);
+        let Some(created) = self.retry_until_done(beat, "registration", register).await else { return };
         let (shard, drones) = (self.config.shard, part.numbers().len());
         tracing::info!(%shard, drones, new = created, "the fleet is registered");
 
@@ -169,10 +197,23 @@ impl Ticker {
         let tick = self.config.tick();
         let mut outage = KvOutage::new();
         let mut due_sec = self.clock.now().steady_sec;
+        let mut kind_read_sec = due_sec;
         loop {
             let now = self.clock.now();
+            // Before the tick, so that a process that was paused finds out first.
+            let mut kind = Ok(FleetKind::Demo);
+            if now.steady_sec - kind_read_sec >= KIND_EVERY.as_secs_f64() {
+                kind = kind_store::stored(&self.kv).await.map(|stored| stored.kind);
+                if kind.is_ok() {
+                    kind_read_sec = now.steady_sec;
+                }
+            }
             self.metrics.tick_lag_seconds.observe((now.steady_sec - due_sec).max(0.0));
-            let outcome = simulator.tick(now).await;
+            let outcome = match kind {
+                Ok(FleetKind::Demo) => simulator.tick(now).await,
+                Ok(FleetKind::Real) => return,
+                Err(error) => Err(error),
+            };
             let ended_sec = self.clock.now().steady_sec;
             self.metrics.tick_seconds.observe(ended_sec - now.steady_sec);
             simulator.measure_reports(ended_sec);

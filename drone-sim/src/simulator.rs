@@ -315,9 +315,11 @@ impl Simulator {
         self.metrics.set_drones(self.roster.drones().map(|drone| drone.status));
         self.metrics.battery_mean_pct.set(mean(self.roster.drones().map(|drone| drone.battery)));
         if now.steady_sec - self.registered_sec >= REGISTER_AGAIN_SEC && self.roster.lacks_drones() {
-            let made = fleet::register(&self.kv, self.part.numbers(), &self.zones).await?;
+            let made = fleet::register_in_demo(&self.kv, self.part.numbers(), &self.zones).await?;
             self.registered_sec = now.steady_sec;
-            tracing::warn!(made, "drones were missing and were registered again");
+            if let Some(made) = made {
+                tracing::warn!(made, "drones were missing and were registered again");
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 //! nothing.
 
 mod city;
+mod fleet_kind;
 mod kv;
 pub(crate) mod layer;
 pub(crate) mod wiring;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bus::{Bus, InProcess, Rabbit};
+use domain::fleet_kind::{DEMO_COMMAND, FleetKind};
 use http_client::{Client, Options, Response};
 use kv_client::{Kv, RESTORE_UNFINISHED};
 use service::Shutdown;
@@ -120,9 +122,17 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         let way = format!("{lb_url}/zones");
         state = until_end(&mut layers, &shutdown, answers(&client, &way)).await?;
     }
+    let mut kind = None;
+    if state.is_running() {
+        let find_kind = async {
+            kind = fleet_kind::at_start(&access.kv(&kv_urls, kv_client::Options::default())?, args.simulator()).await;
+            Ok(())
+        };
+        state = until_end(&mut layers, &shutdown, Box::pin(find_kind)).await?;
+    }
     if state.is_running() {
         let ring = args.etcd().is_none().then(|| RingClient::new(client.clone(), &kv_urls));
-        print_addresses(args, &lb_url, &kv_url, &node_urls(ring.as_ref(), store_urls).await);
+        print_addresses(args, kind, &lb_url, &kv_url, &node_urls(ring.as_ref(), store_urls).await);
         security::print_login(args, &access, &lb_url).await;
         status::say("Ctrl-C stops it.");
         let show = tokio::spawn(status::show(client, stats_url, ring, shutdown.child()));
@@ -256,6 +266,7 @@ impl Services<'_> {
         let auto_assign = ("--auto-assign", OsString::from(u8::from(args.auto_assign).to_string()));
         let mut config: dispatcher::Config = settings("dispatcher", [(flag, kv_url), drones(), auto_assign])?;
         config.door = door(args, switch_of.as_ref());
+        config.simulator = args.simulator();
         let lost_sec = config.drone_lost_sec;
         workers.start_switched("dispatcher", listeners.dispatcher, switch_of, move |listener, stop| {
             dispatcher::run(config.clone(), listener, Arc::clone(&bus), stop)
@@ -282,6 +293,7 @@ impl Services<'_> {
             let mut config: gateway::Config = settings("gateway", [(flag, kv_url)])?;
             config.door = door(args, switch_of.as_ref());
             config.lb_status_url.get_or_insert_with(|| self.lb_url.to_owned());
+            config.simulator = args.simulator();
             config.broker = args.broker.clone();
             config.chaos_url = board.as_ref().map(|board| board.control.url()).transpose()?;
             gateways.start_switched("gateway", listener, switch_of, move |listener, stop| {
@@ -311,7 +323,7 @@ impl Services<'_> {
         entrance.start("lb", |stop| lb::run_with(config, listeners.lb, stop, parts));
 
         let mut orders = Layer::new();
-        if args.orders == Orders::Bursty {
+        if args.orders() == Orders::Bursty {
             let mut config: ordergen::Config = settings("ordergen", [("--lb-url", self.lb_url.into())])?;
             config.secret = args.door.security.secret.clone();
             config.client = ClientArgs { api_key: None, tls: args.door.security.tls.clone() };
@@ -387,9 +399,11 @@ async fn node_urls(ring: Option<&RingClient>, first: Vec<String>) -> Vec<String>
 }
 
 /// Prints the addresses of the system.
-fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[String]) {
+fn print_addresses(args: &UpArgs, kind: Option<FleetKind>, lb_url: &str, kv_url: &str, store_urls: &[String]) {
     let bus = args.rabbit_url.as_ref().map_or("in process", |_| "RabbitMQ");
-    status::say(&format!("DroneDispatch is up: {} drones, {} gateways, bus {bus}", args.drones, args.gateways));
+    let is_real = kind == Some(FleetKind::Real);
+    let drones = if is_real { "your own".to_owned() } else { args.drones.to_string() };
+    status::say(&format!("DroneDispatch is up: {drones} drones, {} gateways, bus {bus}", args.gateways));
     status::say(&format!("  dashboard  {lb_url}/dashboard"));
     status::say(&format!("  API        {lb_url}/deliveries"));
     status::say(&format!(
@@ -399,6 +413,9 @@ fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[Stri
     let what =
         if args.etcd().is_some() { "webhooks and workflows; all else is in etcd" } else { "delete it to start over" };
     status::say(&format!("  data       {}   ({what})", args.data_dir.display()));
+    if is_real {
+        status::say(&format!("  fleet      real: nothing is simulated or made up   (`{DEMO_COMMAND}` changes that)"));
+    }
     if args.chaos {
         let who = if args.door.security.is_on() { "operators" } else { "anyone with access to the dashboard" };
         status::say(&format!("  CHAOS      {who} can stop, pause and wipe these services"));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use access::Access;
+use domain::fleet_kind::PerKind;
 use kv_client::Kv;
 use service::metrics::Metrics;
 
@@ -16,7 +17,9 @@ use crate::dashboard::page::Pages;
 use crate::dashboard::playback::Recording;
 use crate::drones::DroneReader;
 use crate::feed::Feed;
+use crate::fleet_kind::KindSwitch;
 use crate::idempotency::PreSecureEntries;
+use crate::kv::known_kind::KnownKind;
 use crate::kv::quorum::Quorum;
 use crate::orders::deliveries_index::IndexQueue;
 use crate::orders::listing::Listing;
@@ -33,8 +36,7 @@ use crate::zones::Zones;
 pub(crate) struct App {
     pub(crate) kv: Kv,
     pub(crate) clock: Clock,
-    /// The service level objectives in force.
-    pub(crate) slo: Arc<slo::Spec>,
+    pub(crate) kind_switch: Arc<KindSwitch>,
     pub(crate) zones: Arc<Zones>,
     pub(crate) archive: Option<Arc<Archive>>,
     pub(crate) stats: Arc<Stats>,
@@ -64,7 +66,8 @@ impl App {
         let clock = system_clock();
         let attribution = config.tile_attribution.as_deref().unwrap_or_default();
         let pages = Pages::new(config.tiles()?, attribution, access.is_closed())?;
-        let slo = Arc::new(config.slo()?);
+        let slo = config.slo()?;
+        let kind = Arc::new(KnownKind::new(kv.clone(), config.simulator));
         let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, config.battery_per_km, clock.clone()));
         let archive = Archive::new(&config.history, clock.clone())?.map(Arc::new);
         let stats = Arc::new(Stats::new(kv.clone(), clock.clone()));
@@ -72,12 +75,12 @@ impl App {
         let listing = Arc::new(Listing::new(kv.clone(), archive.clone()));
         let drones = Arc::new(DroneReader::new(kv.clone(), zones.clone(), observer.clone(), listing.clone()));
         let window = Duration::from_secs_f64(config.stats_window_sec);
-        let km_per_min = config.speed_base_kmh * config.time_scale / 60.0;
-        let feed = Arc::new(Feed::new(config.events_viewers_max, window, km_per_min, metrics));
+        let feed = Arc::new(Feed::new(config.events_viewers_max, window, metrics));
         let orders = Arc::new(Orders {
             kv: kv.clone(),
             clock: clock.clone(),
             zones: zones.clone(),
+            kind: kind.clone(),
             listing,
             stats: stats.clone(),
             quorum: Quorum::new(),
@@ -88,7 +91,15 @@ impl App {
             counters: OrderCounters::new(metrics),
         });
         let mirror = feed.clone();
+        let reports = Arc::new(Reports::new(config, kv.clone(), kind.clone(), zones.clone(), clock.clone(), metrics));
         Ok(Self {
+            kind_switch: Arc::new(KindSwitch {
+                kv: kv.clone(),
+                clock: clock.clone(),
+                kind: kind.clone(),
+                observer: observer.clone(),
+                reports: reports.clone(),
+            }),
             control: Arc::new(Control {
                 kv: kv.clone(),
                 clock: clock.clone(),
@@ -104,7 +115,7 @@ impl App {
                 observer,
                 deadlines: Arc::default(),
                 store: Arc::new(AlertStore::new(kv.clone(), zones.clone())),
-                slo_check: SloCheck::new(slo.clone(), move || mirror.orders()),
+                slo_check: SloCheck::new(slo.clone(), kind.clone(), move || mirror.orders()),
             }),
             overview: Arc::new(Overview {
                 clock: clock.clone(),
@@ -112,12 +123,14 @@ impl App {
                 drones: drones.clone(),
                 feed: feed.clone(),
                 recent: RecentEvents::new(metrics),
+                kind,
+                slo,
+                km_per_sec: PerKind::new(|kind| config.km_per_sec(kind)),
             }),
-            reports: Arc::new(Reports::new(config, kv.clone(), zones.clone(), clock.clone(), metrics)),
+            reports,
             recording: Arc::default(),
             kv,
             clock,
-            slo,
             zones,
             archive,
             stats,

@@ -3,11 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Parser;
 use clap::builder::NonEmptyStringValueParser;
 use domain::chargers::{DEFAULT_CHARGER_SLOTS, MAX_CHARGER_SLOTS};
 use domain::energy::EnergyModel;
+use domain::fleet_kind::{FleetKind, PerKind, Simulator};
 use domain::keys;
 use domain::no_fly::{NoFlyArgs, SetBy};
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, MAX_GRID_SIDE, ZonesConfig, ZonesError};
@@ -111,9 +113,14 @@ pub struct Config {
 
     /// Simulated flight seconds per real second; must match drone-sim. Used by GET /stats, and scales the built-in
     /// order objectives
-    #[arg(long, env = "TIME_SCALE", default_value = "28", value_parser = positive, value_name = "FACTOR",
+    /// [default: 28, or 1 on real data]
+    #[arg(long, env = "TIME_SCALE", value_parser = positive, value_name = "FACTOR",
         help_heading = "Fleet")]
-    pub time_scale: f64,
+    pub time_scale: Option<f64>,
+
+    /// Only the single process knows that it runs no simulator.
+    #[arg(skip)]
+    pub simulator: Simulator,
 
     /// File with the objectives that GET /slo returns and the dashboard shows, as for `dronedispatch slo`
     #[arg(long, env = "SLO_FILE", value_name = "FILE")]
@@ -239,9 +246,15 @@ impl Config {
         })
     }
 
+    /// The speed of a medium drone, km per second of the clock.
+    pub(crate) fn km_per_sec(&self, kind: FleetKind) -> f64 {
+        self.speed_base_kmh * kind.time_scale(self.time_scale) / 3_600.0
+    }
+
     /// The service level objectives in force.
-    pub(crate) fn slo(&self) -> Result<Spec, SettingError> {
-        Spec::load(self.slo_file.as_deref(), self.time_scale).map_err(|error| {
+    pub(crate) fn slo(&self) -> Result<PerKind<Arc<Spec>>, SettingError> {
+        let load = |kind: FleetKind| Spec::load(self.slo_file.as_deref(), kind.time_scale(self.time_scale));
+        PerKind::try_new(|kind| load(kind).map(Arc::new)).map_err(|error| {
             let file = self.slo_file.clone().unwrap_or_default();
             let takes = "a file such as `dronedispatch slo --print-slo` prints";
             SettingError::refused("SLO_FILE (--slo-file)", &file.to_string_lossy(), &error, takes)
@@ -329,7 +342,7 @@ mod tests {
             (config.events_heartbeat_sec.to_string(), config.stats_window_sec.to_string()),
             ("10".to_owned(), "900".to_owned())
         );
-        assert_eq!((config.speed_base_kmh, config.time_scale), (120.0, 28.0));
+        assert_eq!((config.speed_base_kmh, config.time_scale), (120.0, None));
         for (flag, value, variable) in [
             ("--events-interval-ms", "9", "EVENTS_INTERVAL_MS"),
             ("--events-heartbeat-sec", "0", "EVENTS_HEARTBEAT_SEC"),

@@ -10,6 +10,7 @@
 //!
 //! Where to look. A module imports only modules that are listed after it:
 //! - `run`: start-up; `routes`: the route table; `app`: builds the state of each feature
+//! - `fleet_kind`: whether the data are real or a demo
 //! - `control`: an operator's actions; `report`: the reports of real drones; `overview`: `GET /stats` and `GET /slo`
 //! - `cluster`: `GET /cluster` and fault injection; `scenarios`: the KV's protocol on a simulated cluster
 //! - `openapi`: the API's document, and the page `/docs`; `config`: the settings
@@ -31,6 +32,7 @@ mod control;
 mod dashboard;
 mod drones;
 mod feed;
+mod fleet_kind;
 mod hash;
 mod idempotency;
 mod kv;

@@ -28,7 +28,7 @@ use crate::orders::routes::ORDER_MAX_BYTES;
 use crate::overview::recent_events;
 use crate::removal::Sweeper;
 use crate::routes::{routes, slashes};
-use crate::{idempotency, stats, zones};
+use crate::{fleet_kind, idempotency, stats, zones};
 
 /// Longest wait for a silent kvfront: most requests have two seconds in all.
 const KV_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,6 +92,9 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let app = App::new(&config, &access, kv, sender.clone(), &metrics)?;
     access.start(&tasks);
     zones::start(&app.zones, &tasks);
+    tasks.spawn("fleet kind", NEVER, |beat, shutdown| {
+        fleet_kind::follow(app.kind_switch.kind.clone(), app.feed.clone(), beat, shutdown)
+    });
 
     // These two loops outlast the server, because requests in progress still give them work.
     let drained = Shutdown::new();

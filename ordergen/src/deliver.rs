@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use domain::fleet_kind::MADE_UP_KEY_PREFIX;
 use domain::order::NewOrder;
 use http_client::header::RETRY_AFTER;
 use http_client::{Client, Error, Response, StatusCode, Url};
@@ -64,6 +65,8 @@ pub(crate) enum Outcome {
     Accepted,
     /// 200: an earlier attempt had arrived.
     Repeated,
+    /// 409: it is made up, and the data belong to a real fleet.
+    Unwanted,
     /// Refused, or out of attempts or time.
     Failed,
     /// The run was stopped before the result was known.
@@ -102,7 +105,7 @@ pub(crate) struct OrderSender {
 
 /// The result of one attempt.
 enum Attempt {
-    /// Accepted, with the id of the order.
+    /// Accepted, with the id of the order, or unwanted.
     Done(Outcome, Option<String>),
     Rejected(Rejection),
     /// Should be tried again, after the pause that the server asked for.
@@ -186,6 +189,9 @@ impl OrderSender {
         if let Some(outcome) = accepted {
             let order = serde_json::from_slice::<Order>(&text);
             return Attempt::Done(outcome, order.ok().map(|order| order.id));
+        }
+        if status == StatusCode::CONFLICT && key.starts_with(MADE_UP_KEY_PREFIX) {
+            return Attempt::Done(Outcome::Unwanted, None);
         }
         let detail = detail(text);
         self.errors.note(status.as_str(), &detail);

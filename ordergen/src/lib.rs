@@ -7,6 +7,7 @@
 //!   or does not arrive.
 //! - With `TOTAL`, the run ends after exactly that many accepted orders.
 //! - A run fails at once if its first response shows that the URL is wrong, or with `TOTAL` that the key is.
+//! - A real fleet rejects made-up orders. The run then idles, and tries one order every few seconds.
 //! - It logs one line per phase and per kind of error, and a summary at the end. `LOG=debug` shows single orders.
 //!
 //! Modules:
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use domain::fleet_kind::DEMO_COMMAND;
 use http_client::{Client, Options, StatusCode, Url};
 use service::program::Program;
 use service::secrets::hide_passwords;
@@ -70,6 +72,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After the stop signal, how long orders under way may take to be answered.
 const STOP_GRACE: Duration = Duration::from_secs(2);
+
+/// While the data are real, one order is tried this often, to notice when they are a demo again.
+const IDLE_RETRY: Duration = Duration::from_secs(5);
 
 /// An order may be sent late by a tenth of the run, within these bounds, before the rate counts as missed.
 const LAG_TOLERATED: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(1));
@@ -174,6 +179,7 @@ async fn send_and_survey(
         ledger: Ledger::default(),
         progress,
         wrong_setting: None,
+        idle_until: None,
     };
     tracing::info!(url = %run.sender.url, total = config.total, seed = config.seed, "sending orders");
     run.follow().await;
@@ -227,6 +233,8 @@ struct Run {
     progress: Progress,
     /// Why no order can ever be accepted.
     wrong_setting: Option<anyhow::Error>,
+    /// While the data are real: when the next order is tried.
+    idle_until: Option<Instant>,
 }
 
 /// An order that was accepted or given up.
@@ -320,6 +328,9 @@ impl Run {
     }
 
     fn send(&mut self, due: Instant) {
+        if self.idle_until.is_some_and(|until| due < until) {
+            return;
+        }
         let under_way = u64::try_from(self.in_flight.len()).unwrap_or(u64::MAX);
         if self.total > 0 && self.summary.accepted + under_way >= self.total {
             // If the orders under way are accepted, the total is reached. Otherwise a later order replaces the failed
@@ -385,12 +396,18 @@ impl Run {
                 summary.accepted += 1;
                 summary.repeated += 1;
             }
-            Outcome::Failed => summary.failed += 1,
+            Outcome::Failed | Outcome::Unwanted => summary.failed += 1,
             Outcome::Unfinished => summary.unfinished += 1,
         }
         if matches!(delivered.outcome, Outcome::Accepted | Outcome::Repeated) {
+            self.idle_until = None;
             self.response.record(response);
             self.service.record(service);
+        }
+        if delivered.outcome == Outcome::Unwanted && self.idle_until.replace(Instant::now() + IDLE_RETRY).is_none() {
+            tracing::warn!(
+                "the data belong to a real fleet, so no orders are made up; `{DEMO_COMMAND}` makes them a demo again"
+            );
         }
         if self.keeps_ledger {
             match delivered.id {

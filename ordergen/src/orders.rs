@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use domain::fleet_kind::MADE_UP_KEY_PREFIX;
 use domain::no_fly::NoFly;
 use domain::order::NewOrder;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
@@ -66,8 +67,18 @@ impl Orders {
 
 /// A key that is unique across all runs. It never depends on the seed: a second run with the same seed sends a second
 /// set of orders.
-pub(crate) fn idempotency_key() -> String {
-    format!("ordergen-{:032x}", rand::random::<u128>())
+fn unique_key(prefix: &str) -> String {
+    format!("{prefix}{:032x}", rand::random::<u128>())
+}
+
+/// The key of a random order. It tells the gateway that the order is made up.
+pub(crate) fn made_up_key() -> String {
+    unique_key(MADE_UP_KEY_PREFIX)
+}
+
+/// The key of an order from the user's file that has none.
+pub(crate) fn replay_key() -> String {
+    unique_key("replay-")
 }
 
 #[cfg(test)]
@@ -110,7 +121,7 @@ mod tests {
     #[test]
     fn runs_without_a_seed_differ_and_keys_always_do() {
         assert_ne!(Orders::new(None, 1.0, 2.0).order(), Orders::new(None, 1.0, 2.0).order());
-        let keys: HashSet<String> = (0..1000).map(|_| idempotency_key()).collect();
+        let keys: HashSet<String> = (0..1000).map(|_| made_up_key()).collect();
         assert_eq!(keys.len(), 1000);
     }
 }

@@ -10,7 +10,7 @@ use order_file::Notes;
 
 use crate::city::KnownCity;
 use crate::config::Config;
-use crate::orders::{Orders, idempotency_key};
+use crate::orders::{Orders, made_up_key, replay_key};
 use crate::replay::{self, RecordedOrder};
 use crate::schedule::{Schedule, Step};
 
@@ -138,11 +138,11 @@ impl Plan {
                 if let Some(city) = changed.and_then(|city| city.borrow_and_update().clone()) {
                     orders.move_to(city);
                 }
-                Some((orders.order(), idempotency_key()))
+                Some((orders.order(), made_up_key()))
             }
             OrderSource::Recorded(rest) => {
                 let recorded = rest.next()?;
-                Some((recorded.order, recorded.key.unwrap_or_else(idempotency_key)))
+                Some((recorded.order, recorded.key.unwrap_or_else(replay_key)))
             }
         }
     }

@@ -11,6 +11,7 @@ use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use domain::fleet_kind::MADE_UP_KEY_PREFIX;
 use domain::geo::Bounds;
 use domain::order::NewOrder;
 use domain::zones::ZonesConfig;
@@ -223,4 +224,13 @@ async fn bad_settings_are_refused_here_too() {
     let config: Config = try_parse_from(["ordergen", "--weight-min", "5", "--weight-max", "1"]).unwrap();
     let error = measure(&config, Shutdown::new(), Pauses::default()).await.unwrap_err();
     assert!(error.to_string().contains("WEIGHT_MIN"), "{error}");
+}
+
+#[tokio::test]
+async fn a_real_fleet_makes_it_idle() {
+    let (addr, book) = server(|_| StatusCode::CONFLICT.into_response()).await;
+    let summary = run(&config(addr, &["--rate", "100", "--duration", "0.5", "--concurrency", "1"])).await;
+    assert_eq!((summary.accepted, summary.retries), (0, 0));
+    let book = book.lock().unwrap();
+    assert!(book.len() == 1 && book.keys().all(|key| key.starts_with(MADE_UP_KEY_PREFIX)), "{book:?}");
 }

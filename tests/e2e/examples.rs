@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use domain::fleet_kind::Simulator;
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
@@ -84,18 +85,19 @@ async fn the_kv_is_used_from_go() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
 
-/// The whole system except drone-sim and lb, in a city of its own, with the example's drone. That is given the KV's address, so it
+/// The whole system except lb, in a city of its own, with the example's drone. That is given the KV's address, so it
 /// uses the contract through the KV.
 struct ExampleFleet {
     kv: Cluster,
     gateway: Process,
     /// Keeps them running.
     _dispatcher: Process,
+    _simulator: Option<Process>,
     _drone: Child,
 }
 
 impl ExampleFleet {
-    async fn start() -> Self {
+    async fn start(simulator: Simulator) -> Self {
         let kv = Cluster::start().await;
         let zones: Value = serde_json::from_str(&read("examples/milan.json")).expect("JSON");
         let stored = send(kv.http.put(kv.url("/kv/zones_config")).json(&zones)).await;
@@ -105,6 +107,8 @@ impl ExampleFleet {
             ("KV_URL", url.as_str()),
             ("RABBIT_URL", NO_BROKER),
             ("AUTOSCALE_DISABLED", "1"),
+            // The example flies as fast as the demo.
+            ("TIME_SCALE", "28"),
             // Makes the drone charge after every flight.
             ("CRITICAL_BATTERY", "98"),
             ("FULL_AFTER", "99"),
@@ -115,9 +119,23 @@ impl ExampleFleet {
             ok(kv.http.get(format!("{}/ready", gateway.url()))).await
         })
         .await;
+        // The simulator comes first. Otherwise the example would make the data real.
+        let has_simulator = simulator == Simulator::MayRun;
+        let simulator =
+            has_simulator.then(|| Process::server("drone-sim", &[&settings[..], &[("DRONE_POOL_MAX", "1")]].concat()));
+        wait_until(Duration::from_secs(30), "the simulated drones exist", async || {
+            body(send(kv.http.get(format!("{}/drones", gateway.url()))).await).await["count"] == u8::from(has_simulator)
+        })
+        .await;
         let mut drone = example(&["python3"], "drone.py", &["my-drone"], &kv);
         let drone = drone.stdout(Stdio::null()).spawn();
-        Self { kv, gateway, _dispatcher: dispatcher, _drone: drone.expect("this test needs python3") }
+        Self {
+            kv,
+            gateway,
+            _dispatcher: dispatcher,
+            _simulator: simulator,
+            _drone: drone.expect("this test needs python3"),
+        }
     }
 
     /// Orders a flight that starts beside the drone's charge point, and waits until the drone has delivered it and has charged again.
@@ -147,17 +165,14 @@ impl ExampleFleet {
 #[ignore = "needs python3"]
 async fn the_example_drone_delivers_without_drone_sim() {
     let _turn = turn().await;
-    ExampleFleet::start().await.delivers_an_order().await;
+    ExampleFleet::start(Simulator::Off).await.delivers_an_order().await;
 }
 
 #[tokio::test]
 #[ignore = "needs python3"]
 async fn the_example_drone_delivers_beside_a_simulated_one() {
     let _turn = turn().await;
-    let fleet = ExampleFleet::start().await;
-    let url = fleet.kv.front().url();
-    let settings = [("KV_URL", url.as_str()), ("RABBIT_URL", NO_BROKER), ("DRONE_POOL_MAX", "1")];
-    let _simulated = Process::server("drone-sim", &settings);
+    let fleet = ExampleFleet::start(Simulator::MayRun).await;
     wait_until(Duration::from_secs(30), "both drones exist", async || {
         let drones = send(fleet.kv.http.get(format!("{}/drones", fleet.gateway.url()))).await;
         body(drones).await["count"] == 2

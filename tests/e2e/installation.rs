@@ -92,6 +92,11 @@ impl Installation {
         Some(url.origin().ascii_serialization())
     }
 
+    /// Whether it has printed this until it was up.
+    pub(crate) fn has_announced(&self, text: &str) -> bool {
+        self.banner.iter().any(|line| line.contains(text))
+    }
+
     pub(crate) fn kv(&self) -> String {
         let url = self.address("KV ").or_else(|| self.address("The KV is up at "));
         url.expect("the banner names the KV")

@@ -7,6 +7,7 @@
 //! - `system`: all programs, connected as in the compose file.
 //! - `installation`: `dronedispatch up` with its commands, and a shop beside it.
 //! - `one_command`: `dronedispatch up`. `orders`: the API that order generators rely on. `kv`: the guarantees of the KV.
+//! - `real_fleet`: real data are never simulated.
 //! - `faults`: programs killed and stopped under load. `contract`: bad input.
 //! - `fleet`: every order ends properly while programs are killed at random.
 //! - `take_over`: another dispatcher takes over the work of a killed one in time.
@@ -54,6 +55,7 @@ mod one_command;
 mod orders;
 mod overload;
 mod process;
+mod real_fleet;
 mod register;
 mod released;
 mod shards;

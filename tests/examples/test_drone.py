@@ -15,6 +15,7 @@ SETTINGS = {
     "CHARGER_SLOTS": "1",
     "CRITICAL_BATTERY": "98",
     "FULL_AFTER": "99",
+    "TIME_SCALE": "28",
 }
 ORDER = {"origin": {"lat": 41.85, "lon": 12.55}, "destination": {"lat": 41.85, "lon": 12.57}, "weight": 1}
 

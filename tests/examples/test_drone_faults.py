@@ -9,7 +9,12 @@ from one_process import wait_for
 from scripted_drone import BATTERY_PER_KM, Drone, Town, place_of, point
 from small_system import WAIT_SEC, running
 
-SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM), "DRONE_SILENT_SEC": "5"}
+SETTINGS = {
+    "AUTOSCALE_DISABLED": "1",
+    "BATTERY_PER_KM": str(BATTERY_PER_KM),
+    "DRONE_SILENT_SEC": "5",
+    "TIME_SCALE": "28",
+}
 # Faults are found, and busy drones are lost, after 4 s.
 IMPATIENT = pytest.mark.parametrize("town", [{"TIME_SCALE": "100", "DRONE_LOST_SEC": "4"}], indirect=True)
 

@@ -7,7 +7,7 @@ from conftest import Example
 from one_process import wait_for
 from small_system import WAIT_SEC, System
 
-SETTINGS = {"AUTOSCALE_DISABLED": "1"}
+SETTINGS = {"AUTOSCALE_DISABLED": "1", "TIME_SCALE": "28"}
 ORDER = {"origin": {"lat": 41.85, "lon": 12.55}, "destination": {"lat": 41.85, "lon": 12.57}, "weight": 1}
 
 

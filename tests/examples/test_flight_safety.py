@@ -10,7 +10,7 @@ from one_process import wait_for
 from scripted_drone import BATTERY_PER_KM, Drone, Town, is_inside, place_of
 from small_system import WAIT_SEC, System, request, running
 
-SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM)}
+SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM), "TIME_SCALE": "28"}
 OVER_DEPOT = (-0.5 - 0.5j, 0.5 + 0.5j)
 # A U that is open to the north, and the gap between its arms.
 HORSESHOE = [-1 - 4j, 5 - 4j, 5 + 1j, 3 + 1j, 3 - 2j, 1 - 2j, 1 + 1j, -1 + 1j]

@@ -13,7 +13,11 @@ from small_system import WAIT_SEC, System
 
 SOUTH, NORTH, WEST, EAST = 41.8995, 41.9005, 12.501, 12.502
 GROUND_STATION = 255
-SETTINGS = {"NO_FLY_ZONES": f"{SOUTH},{WEST} {SOUTH},{EAST} {NORTH},{EAST} {NORTH},{WEST}", "CHAOS": "1"}
+SETTINGS = {
+    "NO_FLY_ZONES": f"{SOUTH},{WEST} {SOUTH},{EAST} {NORTH},{EAST} {NORTH},{WEST}",
+    "CHAOS": "1",
+    "TIME_SCALE": "28",
+}
 ORDER: Any = {"origin": {"lat": 41.9, "lon": 12.5}, "destination": {"lat": 41.9, "lon": 12.503}, "weight": 1}
 
 

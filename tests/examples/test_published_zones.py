@@ -8,7 +8,7 @@ from one_process import PROGRAM
 from scripted_drone import BATTERY_PER_KM, Drone, Town, corners, point
 from small_system import WAIT_SEC, System
 
-SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM)}
+SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM), "TIME_SCALE": "28"}
 PRISON = (3 - 4j, 4 - 3j)
 AIRPORT = (-1.5 + 6.7j, 1.5 + 11j)
 FIRE = (-1 + 0j, 1 + 7j)

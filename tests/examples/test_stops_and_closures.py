@@ -9,7 +9,8 @@ from one_process import wait_for
 from scripted_drone import BATTERY_PER_KM, Drone, Place, Town, corners, point
 from small_system import WAIT_SEC, System, request
 
-SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM), "TIME_SCALE": "1"}
+# Without TIME_SCALE: the first report makes the data real, and closures are then judged in real time.
+SETTINGS = {"AUTOSCALE_DISABLED": "1", "BATTERY_PER_KM": str(BATTERY_PER_KM)}
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ from one_process import PATIENCE_SEC, wait_for
 # Written from docs/reference/api.md, not from the code. A route that matches none is an ordinary change.
 BULK = (
     r"\w+ /(zones|ring|ring/change|damage/rescue)|DELETE (/fleet/out-of-service|/kv|.*/tenants/x|.*recurse)"
+    r"|PUT /fleet/kind"
     r"|POST .*/(erase|cleanup|replay|bulk/cancel|distribution/x/cancel)"
 )
 # A misspelt `overlap_sec` would change how long the old secret is valid.
@@ -26,6 +27,7 @@ WITHOUT_FIELDS = r"PUT /v1/kv/.*|POST /chaos/kv"
 # The query and body of routes that look for unknown names only in an otherwise valid request.
 VALID: dict[str, tuple[str, dict[str, object]]] = {
     r"PUT /zones": ("", {"no_fly": []}),
+    r"PUT /fleet/kind": ("", {"kind": "demo"}),
     r"PUT /kv/.+": ("", {"value": 1}),
     r"POST /kv/cas": ("", {"key": "x", "old": 1, "new": 2}),
     r"POST /(kv/incr|damage/rescue)": ("", {"key": "x"}),

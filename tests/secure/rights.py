@@ -35,6 +35,8 @@ TABLES = {
         (r"POST /alerts/x/acknowledge", "operator"),
         (r"POST /chaos/(x/x|kv)", "operator"),
         (r"GET /((fleet|drones/x)/out-of-service|deliveries/x/assignment)", STAFF),
+        (r"GET /fleet/kind", STAFF),
+        (r"PUT /fleet/kind", "operator"),
         (r"(PUT|DELETE) /deliveries/x/assignment", "operator"),
         (r"(PUT|DELETE) /(fleet|drones/x)/out-of-service|(POST|DELETE) /drones/x/recall|POST /deliveries/x/end", "operator"),
     ],
@@ -148,7 +150,7 @@ def check_kv(checks, system):
 
     drone = system.key("drone:own-1")
     checks.check("a drone changes its own record in every way", statuses(drone, changes("drone:own-1", {"id": "own-1"})) == {200})
-    for other in ("drone:own-10", "drone:drone-2", "drone:own-1/../drone:drone-2", "zones_config", "zones_fallback", "zones_geometry:a:0", "delivery:d", "auth:key:0"):
+    for other in ("drone:own-10", "drone:drone-2", "drone:own-1/../drone:drone-2", "fleet_kind", "zones_config", "zones_fallback", "zones_geometry:a:0", "delivery:d", "auth:key:0"):
         got = statuses(drone, changes(other, {"id": "own-1"}))
         checks.check(f"it changes {other} in none", got == {403}, got)
     checks.check("nor anything at a kvstore", statuses(drone, changes("drone:own-1", 1), "kvstore_a") == {403})

@@ -13,16 +13,19 @@ use std::collections::HashMap;
 use std::time::Instant;
 
 use domain::delivery::DeliveryStatus;
+use domain::fleet_kind::{PerKind, Simulator};
 use kv_client::{Kv, KvError};
 use trace::Tracer;
 
 use crate::notifications::{Notifications, Watch};
+use crate::rules::Rules;
 pub use crate::state::Parts;
 use crate::state::State;
 use crate::steps::assign::Assign;
 use crate::steps::assign::corrections::Corrections;
 use crate::steps::charge::Charge;
 use crate::steps::evict::Evict;
+use crate::steps::fleet_kind::FollowKind;
 use crate::steps::missions::Missions;
 use crate::steps::outlook::Outlooks;
 use crate::steps::reconcile::Reconcile;
@@ -38,6 +41,7 @@ use crate::steps::{advance, assign, charge, control, faults, requests, scale, sc
 pub struct Engine {
     state: State,
     refresh: Refresh,
+    kind: Option<FollowKind>,
     scheduled: Scheduled,
     missions: Missions,
     reconcile: Reconcile,
@@ -63,6 +67,7 @@ impl Engine {
         Self {
             state: State::new(parts),
             refresh: Refresh::default(),
+            kind: None,
             scheduled: Scheduled::default(),
             missions: Missions::default(),
             reconcile: Reconcile::default(),
@@ -90,6 +95,11 @@ impl Engine {
         self.refresh.fleet(state, notifications.drones).await?;
         let orders = schedule::with_due(state, &mut self.scheduled, notifications.orders);
         self.refresh.orders(state, &mut self.scheduled, orders).await?;
+        if let Some(kind) = &mut self.kind
+            && !kind.run(state).await?
+        {
+            return Ok(RoundReport { again: true });
+        }
         if control::follow_stops(state).await? {
             // A drone in the KV follows its status, so that must change in this round too.
             self.missions.make_due();
@@ -167,6 +177,13 @@ impl Engine {
     #[must_use]
     pub const fn assigning_automatically(mut self, is_on: bool) -> Self {
         self.state.needs_requests = !is_on;
+        self
+    }
+
+    /// The same engine, which tells real data from a demo, and has these rules for them. Otherwise it takes all data for a demo.
+    #[must_use]
+    pub fn following_kind(mut self, rules: PerKind<Rules>, simulator: Simulator) -> Self {
+        self.kind = Some(FollowKind::new(rules, simulator));
         self
     }
 

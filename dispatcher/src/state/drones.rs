@@ -160,6 +160,7 @@ impl State {
     /// Puts the record of the drone `id` into the mirror.
     pub(crate) fn take_drone(&mut self, id: &str, found: Versioned<Value>) {
         match Drone::from_record(id, &found.value) {
+            Ok(record) if self.kind.sets_aside(&record, &found.version) => self.mirror.remove_drone(id),
             Ok(record) => {
                 let version = found.version;
                 self.report_unreadable_values(&record, &version);

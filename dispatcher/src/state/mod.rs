@@ -5,6 +5,7 @@
 mod drones;
 mod eligibility;
 pub(crate) mod invalid;
+mod kind;
 mod lost_parcels;
 pub(crate) mod mirror;
 pub(crate) mod orders;
@@ -30,6 +31,7 @@ use crate::limits::{BATCH_OPS_MAX, ZONES_EVERY_SEC};
 use crate::metrics::DispatchMetrics;
 use crate::policy::Policy;
 use crate::rules::Rules;
+use crate::state::kind::KnownKind;
 use crate::state::mirror::{Mirror, Stored};
 use crate::state::stops::KnownStops;
 use crate::state::timer::{LogLimiter, Timer};
@@ -62,6 +64,7 @@ pub(crate) struct State {
     zones_due: Timer,
     /// The city with the no-fly zones that are in force.
     pub(crate) zones: Arc<ZonesConfig>,
+    pub(crate) kind: KnownKind,
     pub(crate) mirror: Mirror,
     pub(crate) outdated: Outdated,
     pub(crate) watchdog: Watchdog,
@@ -91,6 +94,7 @@ impl State {
             parts,
             zones: Arc::clone(&city.snapshot().in_force),
             city,
+            kind: KnownKind::default(),
             mirror: Mirror::default(),
             watchdog: Watchdog::default(),
             zones_due: Timer::default(),

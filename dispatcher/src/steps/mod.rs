@@ -9,6 +9,7 @@ pub mod charge;
 pub(crate) mod control;
 pub(crate) mod evict;
 pub(crate) mod faults;
+pub(crate) mod fleet_kind;
 pub(crate) mod missions;
 pub mod outlook;
 pub(crate) mod reconcile;

@@ -12,6 +12,7 @@ mod control;
 mod crashes;
 mod energy;
 mod faults;
+mod fleet_kind;
 mod fleet_size;
 mod flights;
 mod large_rounds;

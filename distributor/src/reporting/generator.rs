@@ -9,6 +9,7 @@ use clock::{Clock, Timestamp};
 use db::{Database, DbError};
 use distributor_api::subscription::ReportType;
 use distributor_api::{Creator, LIMIT_MAX};
+use domain::fleet_kind::{FleetKind, PerKind};
 use domain::keys::{self, DELIVERY_PREFIX, DRONE_PREFIX, DUE_PREFIX, REMOVED_DELIVERIES};
 use error::{Cause, Error, Result};
 use kv_api::RawValue;
@@ -46,7 +47,7 @@ pub(crate) struct Generator {
     kv: Kv,
     db: Database,
     /// The objectives for orders.
-    objectives: Arc<Spec>,
+    objectives: Arc<PerKind<Spec>>,
     permits: Arc<Semaphore>,
     ended: Arc<Mutex<EndedRanges>>,
     clock: Clock,
@@ -64,7 +65,7 @@ fn is_of(order: &str, owner: Option<&TenantId>) -> bool {
 }
 
 impl Generator {
-    pub(crate) fn new(kv: Kv, db: Database, objectives: Spec, clock: Clock) -> Self {
+    pub(crate) fn new(kv: Kv, db: Database, objectives: PerKind<Spec>, clock: Clock) -> Self {
         Self {
             kv,
             db,
@@ -87,7 +88,13 @@ impl Generator {
         let _permit = self.permits.acquire().await.map_err(unavailable)?;
         let has = |wanted: &[ReportType]| kinds.iter().any(|kind| wanted.contains(kind));
         let filter = Filter::new(&to.spec.filters);
-        let mut tally = Tally::new(&self.objectives, &filter, period.clone(), has(&[Collected]));
+        // The other reports have no objectives, and do not need the KV.
+        let mut fleet_kind = FleetKind::Demo;
+        if has(&[Performance, Risk, Alert]) {
+            fleet_kind = kind_store::stored(&self.kv).await.map_err(unavailable)?.kind;
+        }
+        let objectives = self.objectives.get(fleet_kind);
+        let mut tally = Tally::new(objectives, &filter, period.clone(), has(&[Collected]));
         let presentation = to.presentation();
         // None stands for all tenants.
         let owner = (!presentation.all_tenants).then_some(&to.owner);
@@ -102,7 +109,7 @@ impl Generator {
             self.count_older(&mut tally, owner, period.start).await?;
         } else if has(&[Alert]) {
             // Older orders have met or missed their objectives before.
-            let start = period.start - self.longest_objective();
+            let start = period.start - longest(objectives);
             self.count(&mut tally, owner, start..period.end).await?;
             self.count_scheduled(&mut tally, owner, start).await?;
         }
@@ -228,10 +235,10 @@ impl Generator {
         }
         Ok(())
     }
+}
 
-    /// The longest time that an objective allows.
-    fn longest_objective(&self) -> Duration {
-        let allowed_ms = self.objectives.objectives.iter().filter_map(|objective| objective.max_ms);
-        Duration::try_from_secs_f64(allowed_ms.fold(0.0, f64::max) / 1e3).unwrap_or(LOOK_BACK)
-    }
+/// The longest time that an objective allows.
+fn longest(objectives: &Spec) -> Duration {
+    let allowed_ms = objectives.objectives.iter().filter_map(|objective| objective.max_ms);
+    Duration::try_from_secs_f64(allowed_ms.fold(0.0, f64::max) / 1e3).unwrap_or(LOOK_BACK)
 }

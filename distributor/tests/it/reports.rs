@@ -96,6 +96,19 @@ async fn a_report_counts_an_order_that_was_placed_long_before_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_objectives_of_real_data_allow_for_real_flights() {
+    let distributor = Distributor::start().await;
+    let receiver = Receiver::start().await;
+    let asked = subscription("asked", "ON_DEMAND", &["PERFORMANCE_REPORT"], &receiver);
+    assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", asked).await.0, 201);
+    distributor.kv.set(domain::keys::FLEET_KIND, "real");
+    let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });
+    assert_eq!(distributor.call(Method::POST, "/reporting/deliver", demand).await.0, 202);
+    let report = receiver.wait_for(1).await.remove(0).body;
+    assert!(report.to_string().contains("in 5040 s"), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_programs_submit_reaches_who_listens() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;

@@ -4,5 +4,6 @@
 
 mod energy;
 mod fleet;
+mod real_data;
 mod rights;
 mod shards;

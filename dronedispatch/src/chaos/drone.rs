@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use domain::fleet_kind::Pilot;
 use kv_client::{Kv, KvError};
 use serde_json::{Map, Value};
 use service::Shutdown;
@@ -48,14 +49,14 @@ pub(crate) async fn follow(switch: Arc<Switch>, kv: Kv, stop: Shutdown) {
 }
 
 /// Writes `freeze_until` (Unix seconds) into the drone's record, or removes it. Returns false when there is
-/// no record or another writer was faster.
+/// no record or another writer was faster. A real drone that has taken over the id is never paused.
 async fn freeze(kv: &Kv, drone: &str, until: Option<f64>) -> Result<bool, KvError> {
     let key = domain::keys::drone(drone);
     let Some(found) = kv.get::<Map<String, Value>>(&key).await? else {
         return Ok(false);
     };
     let mut record = found.value;
-    match until {
+    match until.filter(|_| Pilot::of(drone, record.get("self_reporting")) == Pilot::Simulator) {
         Some(until) => record.insert("freeze_until".to_owned(), until.into()),
         None => record.remove("freeze_until"),
     };
@@ -84,6 +85,14 @@ mod tests {
             assert!(Instant::now() < deadline, "{record}");
             sleep(Duration::from_millis(5)).await;
         }
+    }
+
+    #[tokio::test]
+    async fn a_real_drone_is_not_paused() {
+        let (fake, record) = (FakeKv::start().await, json!({"id": "drone-1", "self_reporting": true}));
+        fake.set("drone:drone-1", &record);
+        assert!(freeze(&fake.client(), "drone-1", Some(1.0)).await.unwrap());
+        assert_eq!(fake.value("drone:drone-1"), Some(record));
     }
 
     #[tokio::test]

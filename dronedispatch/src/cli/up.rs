@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
+use domain::fleet_kind::Simulator;
 use service::origin_check::DoorArgs;
 use service::settings::{LogFormat, switch};
 
@@ -40,9 +41,9 @@ pub struct UpArgs {
     #[command(flatten)]
     pub layers: operator_tools::city::Layers,
 
-    /// Synthetic orders
-    #[arg(long, env = "ORDERS", default_value = "bursty", value_enum, value_name = "KIND")]
-    pub orders: Orders,
+    /// Synthetic orders; a real fleet never gets any [default: bursty, or none with --drones 0]
+    #[arg(long, env = "ORDERS", value_enum, value_name = "KIND")]
+    pub orders: Option<Orders>,
 
     /// Simulated drones, at most 5000; 0 runs no simulator, for a fleet of real drones
     #[arg(long, env = "DRONE_POOL_MAX", default_value = "18", value_parser = simulated_drones, value_name = "N")]
@@ -102,6 +103,18 @@ pub struct UpArgs {
 }
 
 impl UpArgs {
+    pub(crate) const fn simulator(&self) -> Simulator {
+        if self.drones == 0 { Simulator::Off } else { Simulator::MayRun }
+    }
+
+    /// `--orders`, or its default. Whoever runs no simulator expects real drones.
+    pub(crate) fn orders(&self) -> Orders {
+        self.orders.unwrap_or(match self.simulator() {
+            Simulator::MayRun => Orders::Bursty,
+            Simulator::Off => Orders::None,
+        })
+    }
+
     /// The etcd to use, if any. A `BACKENDS` that lists kvstores is ignored, because it is meant for a standalone
     /// kvfront.
     #[must_use]

@@ -108,3 +108,14 @@ async fn drones_are_recalled_and_orders_ended() {
     assert!(order.delivered_at.is_some());
     fleet.prints("end order-3 --reason dropped", 1, "already ended as delivered");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_data_become_real_and_a_demo_again() {
+    let fleet = Fleet::start().await;
+    fleet.prints("real", 0, "data: real");
+    fleet.prints("status", 0, "`dronedispatch fleet demo`");
+    fleet.kv.set(&keys::open("order-2"), &json!({}));
+    fleet.prints("demo", 1, "--simulate-open-orders");
+    assert_eq!(fleet.command("demo --simulate-open-orders", 0), "data: demo\n");
+    assert_eq!(fleet.command("status", 0), "fleet: in service\n");
+}

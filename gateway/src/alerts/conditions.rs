@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use domain::alert::{Alert, AlertKind};
+use domain::fleet_kind::PerKind;
 use domain::keys::DISPATCHER_ALIVE;
 use kv_client::Kv;
 use serde::de::IgnoredAny;
@@ -13,6 +14,7 @@ use slo::{Report, Spec, Tracker, Verdict};
 use super::observer::Observer;
 use crate::kv::coalesce::Coalesced;
 use crate::kv::error::api_error;
+use crate::kv::known_kind::KnownKind;
 use crate::kv::quorum::no_quorum_reason;
 
 /// The dispatchers' liveness key expires during a KV outage. Afterwards they have this long to write it again.
@@ -22,21 +24,26 @@ const VERDICT_TTL: Duration = Duration::from_secs(2);
 
 /// Checks the service level objectives for orders.
 pub(crate) struct SloCheck {
-    spec: Arc<Spec>,
+    spec: PerKind<Arc<Spec>>,
+    kind: Arc<KnownKind>,
     /// Returns the orders to check: those that the dashboard gets in its snapshot.
     orders: Box<dyn Fn() -> Vec<slo::Order> + Send + Sync>,
     verdict: Coalesced<Option<Alert>>,
 }
 
 impl SloCheck {
-    pub(crate) fn new(spec: Arc<Spec>, orders: impl Fn() -> Vec<slo::Order> + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(
+        spec: PerKind<Arc<Spec>>,
+        kind: Arc<KnownKind>,
+        orders: impl Fn() -> Vec<slo::Order> + Send + Sync + 'static,
+    ) -> Self {
         let (orders, verdict) = (Box::new(orders), Coalesced::new(VERDICT_TTL));
-        Self { spec, orders, verdict }
+        Self { spec, kind, orders, verdict }
     }
 
     /// An alert if the orders break an objective.
     pub(super) async fn violation(&self, now: f64) -> Option<Alert> {
-        let evaluate = || async { Ok(violation(&self.spec, &(self.orders)(), now)) };
+        let evaluate = || async { Ok(violation(self.spec.get(self.kind.last()), &(self.orders)(), now)) };
         self.verdict.recent(evaluate).await.ok().flatten()
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct LastReport {
     /// When it last sent valid telemetry, in Unix seconds of the gateway's clock; absent if that is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
-    reported_at: Option<f64>,
+    pub(crate) reported_at: Option<f64>,
     /// Present while it is lost, its report is overdue, or the whole fleet is silent. Its position may then be old.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     silent: bool,

@@ -73,14 +73,13 @@ struct Percentiles {
 }
 
 impl Latencies {
-    /// `km_per_min`: a medium drone's speed, per minute of clock time.
-    pub(super) fn new(window: Duration, km_per_min: f64) -> Self {
+    pub(super) fn new(window: Duration) -> Self {
         Self {
             window,
             assign: Samples::default(),
             pick_up: Samples::default(),
             deliver: Samples::default(),
-            trips: Trips::new(window, km_per_min),
+            trips: Trips::new(window),
         }
     }
 
@@ -112,14 +111,19 @@ impl Latencies {
     }
 
     /// The latencies in the window before `now` (Unix seconds), with a fleet of these drone types.
-    pub(super) fn summary(&mut self, now: f64, fleet: impl Iterator<Item = DroneType>) -> LatencySummary {
+    pub(super) fn summary(
+        &mut self,
+        now: f64,
+        km_per_min: f64,
+        fleet: impl Iterator<Item = DroneType>,
+    ) -> LatencySummary {
         self.trim(now);
         LatencySummary {
             window_sec: self.window.as_secs_f64(),
             assign: self.assign.percentiles(),
             pick_up: self.pick_up.percentiles(),
             deliver: self.deliver.percentiles(),
-            bound: self.trips.gap(now, fleet),
+            bound: self.trips.gap(now, km_per_min, fleet),
         }
     }
 }
@@ -174,8 +178,8 @@ mod tests {
 
     #[test]
     fn percentiles_cover_the_window_and_ignore_duplicates() {
-        let mut latencies = Latencies::new(Duration::from_secs(900), 1.0);
-        assert_eq!(latencies.summary(NOW, none()).assign, Percentiles::default());
+        let mut latencies = Latencies::new(Duration::from_secs(900));
+        assert_eq!(latencies.summary(NOW, 1.0, none()).assign, Percentiles::default());
         for second in 1..=100 {
             let took = f64::from(second);
             for _ in 0..2 {
@@ -183,7 +187,7 @@ mod tests {
             }
         }
         latencies.note("old", &assigned(NOW - 5_000.0, NOW - 901.0));
-        let summary = latencies.summary(NOW, none());
+        let summary = latencies.summary(NOW, 1.0, none());
         let expected = Percentiles {
             count: 100,
             p50_sec: Some(50.0),
@@ -192,16 +196,16 @@ mod tests {
             max_sec: Some(100.0),
         };
         assert_eq!((summary.assign, summary.deliver), (expected, Percentiles::default()));
-        assert_eq!(latencies.summary(NOW + 901.0, none()).assign.count, 0);
+        assert_eq!(latencies.summary(NOW + 901.0, 1.0, none()).assign.count, 0);
     }
 
     #[test]
     fn samples_are_bounded_and_negative_durations_count_as_zero() {
-        let mut latencies = Latencies::new(Duration::from_secs(900), 1.0);
+        let mut latencies = Latencies::new(Duration::from_secs(900));
         for number in 0..SAMPLES_MAX + 10 {
             latencies.note(&number.to_string(), &assigned(NOW + 1.0, NOW));
         }
-        let percentiles = latencies.summary(NOW, none()).assign;
+        let percentiles = latencies.summary(NOW, 1.0, none()).assign;
         assert_eq!((percentiles.count, percentiles.max_sec), (SAMPLES_MAX, Some(0.0)));
     }
 }

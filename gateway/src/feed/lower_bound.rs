@@ -49,8 +49,6 @@ impl Trip {
 #[derive(Debug)]
 pub(super) struct Trips {
     window: Duration,
-    /// A medium drone's speed, km per minute of clock time.
-    km_per_min: f64,
     by_end: BTreeMap<SampleKey, Trip>,
     last: Option<(f64, LowerBound)>,
 }
@@ -72,9 +70,8 @@ pub(crate) struct LowerBound {
 }
 
 impl Trips {
-    /// `km_per_min`: a medium drone's speed, per minute of clock time.
-    pub(super) fn new(window: Duration, km_per_min: f64) -> Self {
-        Self { window, km_per_min, by_end: BTreeMap::new(), last: None }
+    pub(super) fn new(window: Duration) -> Self {
+        Self { window, by_end: BTreeMap::new(), last: None }
     }
 
     /// Adds a completed delivery.
@@ -95,23 +92,20 @@ impl Trips {
     }
 
     /// The gap for the window before `now` (Unix seconds), for a fleet of these drone types.
-    pub(super) fn gap(&mut self, now: f64, fleet: impl Iterator<Item = DroneType>) -> LowerBound {
+    /// `km_per_min`: a medium drone's speed, per minute of clock time.
+    pub(super) fn gap(&mut self, now: f64, km_per_min: f64, fleet: impl Iterator<Item = DroneType>) -> LowerBound {
         if let Some((at, gap)) = self.last
             && (at..at + RECOMPUTE_SEC).contains(&now)
         {
             return gap;
         }
         self.trim(now);
-        let gap = self.compute(fleet.map(|class| self.speed(class)).sum());
+        let gap = self.compute(km_per_min, fleet.map(|class| km_per_min * class.cruise_scale()).sum());
         self.last = Some((now, gap));
         gap
     }
 
-    fn speed(&self, class: DroneType) -> f64 {
-        self.km_per_min * class.cruise_scale()
-    }
-
-    fn compute(&self, fleet_km_per_min: f64) -> LowerBound {
+    fn compute(&self, km_per_min: f64, fleet_km_per_min: f64) -> LowerBound {
         let mut trips: Vec<&Trip> = self.by_end.values().collect();
         trips.sort_unstable_by(|a, b| a.due_at().total_cmp(&b.due_at()));
         let Some(first) = trips.first() else {
@@ -125,7 +119,7 @@ impl Trips {
                 direct_km: trip.origin.distance_km(trip.destination),
                 // The lightest type that may carry it is the fastest one. The bound assumes it even if the
                 // fleet has none.
-                fastest_km_per_min: self.speed(DroneType::for_weight(trip.weight)),
+                fastest_km_per_min: km_per_min * DroneType::for_weight(trip.weight).cruise_scale(),
             })
             .collect();
         // The times come from clocks of different machines. A negative duration counts as zero.
@@ -169,9 +163,9 @@ mod tests {
 
     #[test]
     fn the_bound_uses_the_direct_flight_of_each_drone_type() {
-        let mut trips = Trips::new(Duration::from_secs(900), 60.0);
+        let mut trips = Trips::new(Duration::from_secs(900));
         let fleet = || DroneType::ALL.into_iter().cycle().take(300);
-        assert_eq!(trips.gap(NOW, fleet()), LowerBound::default());
+        assert_eq!(trips.gap(NOW, 60.0, fleet()), LowerBound::default());
         // Medium drones fly 1 km per second: 12 km take 10 s with a light drone, 6 km 6 s with a medium one,
         // 8 km 10 s with a heavy one.
         trips.note("a", trip(NOW - 100.0, 20.0, 12.0, 1.0));
@@ -181,38 +175,38 @@ mod tests {
         trips.note("too old", trip(NOW - 5_000.0, 4_000.0, 8.0, 9.0));
         trips.note("senseless", trip(NOW, f64::NAN, 8.0, 9.0));
         let expected = (3, Some(13.0), Some(8.666_667), Some(0.5));
-        assert_eq!(trips.gap(NOW + 0.5, fleet()), LowerBound::default(), "within a second the same");
-        assert_eq!(rounded(trips.gap(NOW + 2.0, fleet())), expected);
-        assert_eq!(trips.gap(NOW + 901.0, fleet()).count, 0);
+        assert_eq!(trips.gap(NOW + 0.5, 60.0, fleet()), LowerBound::default(), "within a second the same");
+        assert_eq!(rounded(trips.gap(NOW + 2.0, 60.0, fleet())), expected);
+        assert_eq!(trips.gap(NOW + 901.0, 60.0, fleet()).count, 0);
     }
 
     #[test]
     fn the_bound_includes_unavoidable_queueing() {
-        let mut trips = Trips::new(Duration::from_secs(900), 60.0);
+        let mut trips = Trips::new(Duration::from_secs(900));
         // One medium drone and four orders at once, of 10 s each: the best possible times are 10, 20, 30 and
         // 40 s.
         for number in 0..4 {
             trips.note(&number.to_string(), trip(NOW, 50.0, 10.0, 5.0));
         }
-        let gap = trips.gap(NOW + 60.0, std::iter::once(DroneType::Medium));
+        let gap = trips.gap(NOW + 60.0, 60.0, std::iter::once(DroneType::Medium));
         assert_eq!(rounded(gap), (4, Some(50.0), Some(25.0), Some(1.0)));
     }
 
     #[test]
     fn a_mean_below_the_bound_has_no_gap() {
-        let mut trips = Trips::new(Duration::from_secs(900), 60.0);
+        let mut trips = Trips::new(Duration::from_secs(900));
         trips.note("a", trip(NOW, 5.0, 12.0, 1.0));
-        let gap = trips.gap(NOW + 10.0, std::iter::once(DroneType::Light));
+        let gap = trips.gap(NOW + 10.0, 60.0, std::iter::once(DroneType::Light));
         assert_eq!(rounded(gap), (1, Some(5.0), Some(10.0), None));
     }
 
     #[test]
     fn trips_are_bounded() {
-        let mut trips = Trips::new(Duration::from_secs(900), 60.0);
+        let mut trips = Trips::new(Duration::from_secs(900));
         for number in 0..ORDERS_MAX + 10 {
             trips.note(&number.to_string(), trip(NOW, 50.0, 10.0, 5.0));
         }
         let fleet = std::iter::repeat_n(DroneType::Heavy, 10);
-        assert_eq!(trips.gap(NOW + 60.0, fleet).count, ORDERS_MAX);
+        assert_eq!(trips.gap(NOW + 60.0, 60.0, fleet).count, ORDERS_MAX);
     }
 }

@@ -122,8 +122,7 @@ impl Record {
 }
 
 impl Mirror {
-    /// `km_per_min`: a medium drone's speed, per minute of clock time.
-    pub(super) fn new(window: Duration, km_per_min: f64) -> Self {
+    pub(super) fn new(window: Duration) -> Self {
         Self {
             drones: BTreeMap::new(),
             flying: BTreeMap::new(),
@@ -132,7 +131,7 @@ impl Mirror {
             changed_deliveries: BTreeMap::new(),
             cluster: None,
             is_cluster_new: false,
-            latencies: Latencies::new(window, km_per_min),
+            latencies: Latencies::new(window),
             has_drones: false,
             has_deliveries: false,
         }
@@ -143,13 +142,13 @@ impl Mirror {
         self.has_drones && self.has_deliveries
     }
 
-    pub(super) fn latencies(&mut self, now: f64) -> LatencySummary {
+    pub(super) fn latencies(&mut self, now: f64, km_per_min: f64) -> LatencySummary {
         // Unknown types count as the fastest one, so that the lower bound stays a lower bound.
         let class = |drone: &Drone| {
             let class = drone.record.get("type").map(DroneType::deserialize);
             class.and_then(Result::ok).unwrap_or(DroneType::Light)
         };
-        self.latencies.summary(now, self.drones.values().map(class))
+        self.latencies.summary(now, km_per_min, self.drones.values().map(class))
     }
 
     /// Drops old samples, which would accumulate without calls of [`Self::latencies`].

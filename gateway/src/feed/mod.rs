@@ -79,15 +79,10 @@ struct Batch {
 }
 
 impl Feed {
-    /// An empty feed. [`Feed::latencies`] covers the last `window`. `km_per_min` is a medium
-    /// drone's speed, in kilometres per minute of clock time.
-    pub(crate) fn new(viewers_max: usize, window: Duration, km_per_min: f64, metrics: &Metrics) -> Self {
+    /// An empty feed. [`Feed::latencies`] covers the last `window`.
+    pub(crate) fn new(viewers_max: usize, window: Duration, metrics: &Metrics) -> Self {
         Self {
-            inner: Mutex::new(Inner {
-                mirror: Mirror::new(window, km_per_min),
-                ring: Ring::new(rand::random()),
-                served: 0,
-            }),
+            inner: Mutex::new(Inner { mirror: Mirror::new(window), ring: Ring::new(rand::random()), served: 0 }),
             head: watch::Sender::new(0),
             viewers_max,
             metrics: FeedMetrics::new(metrics),
@@ -95,9 +90,9 @@ impl Feed {
     }
 
     /// How long deliveries took to be assigned, picked up and delivered within the window up to `now` (Unix
-    /// seconds).
-    pub(crate) fn latencies(&self, now: f64) -> LatencySummary {
-        self.inner.lock().mirror.latencies(now)
+    /// seconds). `km_per_min` is a medium drone's speed, in kilometres per minute of clock time.
+    pub(crate) fn latencies(&self, now: f64, km_per_min: f64) -> LatencySummary {
+        self.inner.lock().mirror.latencies(now, km_per_min)
     }
 
     /// Calls `read` with the records of all drones. `None` until they have been read from the KV.

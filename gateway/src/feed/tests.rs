@@ -9,7 +9,7 @@ use super::*;
 const NOW: f64 = 1_800_000_000.0;
 
 fn feed() -> Feed {
-    let feed = Feed::new(10, Duration::from_secs(900), 1.0, &Metrics::new("test"));
+    let feed = Feed::new(10, Duration::from_secs(900), &Metrics::new("test"));
     feed.reload(|mirror| mirror.load_drones(std::iter::empty()));
     assert!(feed.begin(None, NOW).is_none(), "not before all has been read");
     feed.reload(|mirror| mirror.load_deliveries(std::iter::empty()));
@@ -250,11 +250,11 @@ fn frames_are_kept_only_while_a_viewer_could_resume() {
 
 #[test]
 fn old_samples_are_dropped_without_a_request() {
-    let (feed, empty) = (feed(), feed().latencies(NOW));
+    let (feed, empty) = (feed(), feed().latencies(NOW, 1.0));
     let record = json!({"id": "a", "status": "assigned", "timestamp": NOW, "assigned_at": NOW});
     feed.change_delivery(change("delivery:a", 1, Some(&record)));
     feed.flush(NOW + 899.0, false);
-    assert_ne!(feed.latencies(NOW), empty);
+    assert_ne!(feed.latencies(NOW, 1.0), empty);
     feed.flush(NOW + 901.0, false);
-    assert_eq!(feed.latencies(NOW), empty);
+    assert_eq!(feed.latencies(NOW, 1.0), empty);
 }

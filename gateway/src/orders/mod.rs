@@ -31,6 +31,7 @@ use self::notifications::NotificationSender;
 use self::weight::WeightLimit;
 use crate::clock::Clock;
 use crate::idempotency::PreSecureEntries;
+use crate::kv::known_kind::KnownKind;
 use crate::kv::quorum::Quorum;
 use crate::stats::Stats;
 use crate::zones::Zones;
@@ -40,6 +41,7 @@ pub(crate) struct Orders {
     pub(crate) kv: Kv,
     pub(crate) clock: Clock,
     pub(crate) zones: Arc<Zones>,
+    pub(crate) kind: Arc<KnownKind>,
     pub(crate) listing: Arc<Listing>,
     pub(crate) stats: Arc<Stats>,
     pub(crate) quorum: Quorum,

@@ -52,14 +52,15 @@ pub(crate) fn routes() -> [Route<Arc<Orders>>; 5] {
             .header::<IdempotencyKey>(
                 IDEMPOTENCY_KEY_NAME,
                 "Makes the request safe to retry. The first order with a key gets 201, and a repetition within a day gets 200 \
-                 and the same id. A different order with the same key gets 422",
+                 and the same id. A different order with the same key gets 422. A key that begins with `ordergen-` marks a made-up \
+                 order, which gets 409 if the data are real",
             )
             .request::<NewOrder>()
             .returns(201, "Stored on two nodes. It will end as delivered, failed or cancelled")
             .returns(200, "The current record of the earlier order with this key")
             .response_header(201, "Location", "The path of the delivery")
             .response_header(200, "Location", "The path of the delivery")
-            .errors(&[422]),
+            .errors(&[409, 422]),
         get("/deliveries/{id}", Right::ReadOne, get_delivery)
             .doc("getDelivery", "Get a delivery")
             .example("id", EXAMPLE_ID)
@@ -88,7 +89,7 @@ async fn create_delivery(
     let checked = async {
         let key = idempotency_key(&headers)?;
         let body = ORDER_BODY.read(body).await?;
-        let sender = Sender::new(principal, &headers, &warnings)?;
+        let sender = Sender::new(principal, key.as_ref().is_some_and(IdempotencyKey::is_made_up), &headers, &warnings)?;
         let text = body_text(BodyFormat::of(&headers), &body, ORDER_MAX_BYTES)?;
         Ok::<_, ApiError>((key, sender, parse_order(&text, &warnings)?))
     };

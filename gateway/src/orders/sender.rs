@@ -18,6 +18,8 @@ const DERIVED_KEY_ID: &str = "derived.";
 #[derive(Debug)]
 pub(crate) struct Sender {
     pub(crate) principal: Principal,
+    /// It is a generator, whose orders are made up.
+    pub(crate) is_generator: bool,
     pub(crate) chain: Option<String>,
     pub(crate) pause_sec: Option<u32>,
 }
@@ -25,7 +27,12 @@ pub(crate) struct Sender {
 impl Sender {
     /// # Errors
     /// 422 naming the header.
-    pub(crate) fn new(principal: Principal, headers: &HeaderMap, warnings: &Warnings) -> Result<Self, ApiError> {
+    pub(crate) fn new(
+        principal: Principal,
+        is_generator: bool,
+        headers: &HeaderMap,
+        warnings: &Warnings,
+    ) -> Result<Self, ApiError> {
         // A customer must not be able to use up a chain of the staff's workflows, or to put a note on their dashboard.
         let is_trusted = !principal.is_customer() || principal.id.starts_with(DERIVED_KEY_ID);
         let trusted = |name: &HeaderName| {
@@ -39,6 +46,7 @@ impl Sender {
             chain: trusted(&CHAIN_HEADER).map(parse_chain).transpose()?,
             pause_sec: trusted(&PAUSE_HEADER).map(parse_pause).transpose()?,
             principal,
+            is_generator,
         })
     }
 }

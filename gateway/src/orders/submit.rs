@@ -25,6 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use domain::delivery::{Delivery, OpenEntry};
 use domain::events::DeliveryRequest;
+use domain::fleet_kind::{DEMO_COMMAND, FleetKind, MADE_UP_KEY_PREFIX};
 use domain::keys;
 use domain::lenient::Lenient;
 use domain::order::{NewOrder, due_at};
@@ -45,6 +46,7 @@ use super::traces::with_trace_context;
 use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
 use crate::kv::error::{api_error, outcome_unknown};
+use crate::kv::read::read;
 use crate::kv::retry::{Budget, RetryError};
 use crate::order_index::{self, Indexed};
 
@@ -62,6 +64,12 @@ const CLAIMS_MAX: u32 = 3;
 pub(crate) struct IdempotencyKey(
     #[schemars(length(min = 1, max = IDEMPOTENCY_KEY_MAX_BYTES), pattern("^[!-~]+$"))] String,
 );
+
+impl IdempotencyKey {
+    pub(crate) fn is_made_up(&self) -> bool {
+        self.0.starts_with(MADE_UP_KEY_PREFIX)
+    }
+}
 
 /// An accepted order.
 #[derive(Debug)]
@@ -126,7 +134,7 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyK
 /// # Errors
 /// 503 when the KV is not available, with `outcome` and `id` when the order may have been stored. 422 when
 /// the key belongs to another order, when the order is too heavy, or when one of its ends lies in a no-fly
-/// zone or has latitude and longitude exchanged.
+/// zone or has latitude and longitude exchanged. 409 for a made-up order on real data.
 pub(crate) async fn submit(
     orders: &Orders,
     sender: &Sender,
@@ -137,7 +145,7 @@ pub(crate) async fn submit(
     match &result {
         Ok(accepted) if accepted.is_new => orders.counters.created.inc(),
         Ok(_) => orders.counters.repeated.inc(),
-        Err(error) if error.status == 422 => orders.counters.rejected.inc(),
+        Err(error) if error.status.is_client_error() => orders.counters.rejected.inc(),
         Err(error) if error.outcome() == Outcome::Unknown => orders.counters.unknown.inc(),
         Err(_) => orders.counters.unavailable.inc(),
     };
@@ -168,6 +176,16 @@ async fn check_and_store(
         return Ok(Accepted { record, is_new: false });
     }
     let key = key.map(|key| idempotency::of_tenant(&sender.principal.tenant, &key));
+    // This only spares the writes. The dispatcher fails a made-up order that a gateway has let through.
+    if sender.is_generator
+        && read(|| orders.kind.recent()).await? == FleetKind::Real
+        && valid_entry(orders, budget, key.as_deref()).await?.is_none()
+    {
+        return Err(ApiError::conflict(format!(
+            "the data belong to a real fleet, which gets no made-up orders (Idempotency-Key {MADE_UP_KEY_PREFIX}…); \
+             `{DEMO_COMMAND}` makes them a demo again"
+        )));
+    }
     if let Err(error) = check_allowed(orders, order)
         // A repeat of an order that was accepted before the zone or the limit existed still gets its original response.
         && valid_entry(orders, budget, key.as_deref()).await?.is_none()
@@ -208,6 +226,7 @@ fn new_record(orders: &Orders, sender: &Sender, id: String, order: &NewOrder, at
     if sender.principal.tenant != DEFAULT_TENANT {
         record.tenant = Lenient::new(sender.principal.tenant.clone());
     }
+    record.made_up = sender.is_generator.then_some(true).into();
     record.chain = sender.chain.clone().into();
     record.next_wave_at = sender.pause_sec.map(|seconds| at + f64::from(seconds)).into();
     record

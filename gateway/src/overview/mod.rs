@@ -5,6 +5,7 @@ pub(crate) mod recent_events;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use domain::fleet_kind::PerKind;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::auth::Right;
@@ -16,18 +17,23 @@ use crate::api::handler::record;
 use crate::clock::Clock;
 use crate::drones::DroneReader;
 use crate::feed::{Feed, LatencySummary};
+use crate::kv::known_kind::KnownKind;
 use crate::stats::{Counts, Stats};
 
 /// Events in the response of `/stats`.
 const RECENT_SHOWN: usize = 20;
 
-/// The sources of `/stats`.
+/// The sources of `/stats` and `/slo`.
 pub(crate) struct Overview {
     pub(crate) clock: Clock,
     pub(crate) stats: Arc<Stats>,
     pub(crate) drones: Arc<DroneReader>,
     pub(crate) feed: Arc<Feed>,
     pub(crate) recent: RecentEvents,
+    pub(crate) kind: Arc<KnownKind>,
+    pub(crate) slo: PerKind<Arc<slo::Spec>>,
+    /// The speed of a medium drone, by the clock.
+    pub(crate) km_per_sec: PerKind<f64>,
 }
 
 /// Counts, latencies and recent events.
@@ -46,8 +52,9 @@ struct StatsResponse {
     took_ms: f64,
 }
 
-pub(crate) fn routes(overview: Arc<Overview>, slo: Arc<slo::Spec>) -> [Route<()>; 2] {
-    let show_slo = move || async move { Ok::<_, ApiError>(record(slo)) };
+pub(crate) fn routes(overview: Arc<Overview>) -> [Route<()>; 2] {
+    let shared = Arc::clone(&overview);
+    let show_slo = move || async move { Ok::<_, ApiError>(record(Arc::clone(shared.slo.get(shared.kind.last())))) };
     let show_stats = move || async move { overview.read().await.map(Json) };
     [
         get("/slo", Right::View, show_slo)
@@ -65,7 +72,7 @@ impl Overview {
         Ok(StatsResponse {
             now,
             deliveries: counts,
-            latency: self.feed.latencies(now),
+            latency: self.feed.latencies(now, self.km_per_sec.get(self.kind.last()) * 60.0),
             fleet: drones.by_status.clone(),
             recent_events: self.recent.newest(RECENT_SHOWN),
             took_ms: began.elapsed().as_secs_f64() * 1000.0,

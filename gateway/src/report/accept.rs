@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use domain::chargers;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
+use domain::fleet_kind::{FleetKind, PerKind, Pilot};
 use domain::jump::{Jump, JumpFilter};
 use domain::keys;
 use domain::mission::{Decision, Goal, Rule};
@@ -27,6 +28,7 @@ use super::record::{check_id, merge};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::kv::error::api_error;
+use crate::kv::known_kind::KnownKind;
 use crate::kv::retry::Budget;
 use crate::kv::stops::read_stops;
 use crate::zones::Zones;
@@ -58,11 +60,12 @@ pub(super) struct ReportResponse {
 /// Accepts the reports of drones.
 pub(crate) struct Reports {
     pub(super) kv: Kv,
+    pub(super) kind: Arc<KnownKind>,
     zones: Arc<Zones>,
     clock: Clock,
     fleet: Fleet,
-    rule: Rule,
-    jumps: JumpFilter,
+    rule: PerKind<Rule>,
+    jumps: PerKind<JumpFilter>,
     arrive_eps_km: f64,
     charger_slots: u32,
     accepted: Counter,
@@ -97,16 +100,25 @@ impl From<ApiError> for Failure {
 }
 
 impl Reports {
-    pub(crate) fn new(config: &Config, kv: Kv, zones: Arc<Zones>, clock: Clock, metrics: &Metrics) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        kv: Kv,
+        kind: Arc<KnownKind>,
+        zones: Arc<Zones>,
+        clock: Clock,
+        metrics: &Metrics,
+    ) -> Self {
         let counter = |name, help| metrics.register(name, help, Counter::default());
-        let km_per_sec = config.speed_base_kmh * config.time_scale / 3_600.0;
         Self {
             fleet: Fleet::new(kv.clone()),
             kv,
+            kind,
             zones,
             clock,
-            rule: Rule::new(config.energy(), config.arrive_eps_km).cruising(km_per_sec),
-            jumps: JumpFilter::new(config.energy(), km_per_sec),
+            rule: PerKind::new(|kind| {
+                Rule::new(config.energy(), config.arrive_eps_km).cruising(config.km_per_sec(kind))
+            }),
+            jumps: PerKind::new(|kind| JumpFilter::new(config.energy(), config.km_per_sec(kind))),
             arrive_eps_km: config.arrive_eps_km,
             charger_slots: config.charger_slots,
             accepted: counter("reports_accepted", "Reports of drones that were stored"),
@@ -176,10 +188,14 @@ impl Reports {
         }
         let fields = found.as_ref().and_then(|found| serde_json::from_str(found.value.get()).ok());
         let fields: Map<String, Value> = fields.unwrap_or_default();
+        let pilot = found.is_some().then(|| Pilot::of(id, fields.get("self_reporting")));
+        let kind = self.kind.after_report(id, pilot).await?;
         let now = (self.clock)();
-        let (mut drone, jump) = merge(id, &fields, report, &self.jumps, zones, now)
+        let (mut drone, jump) = merge(id, &fields, report, self.jumps.get(kind), zones, now)
             .map_err(|error| ApiError::internal(format!("the record of drone {id:?} cannot be repaired: {error}")))?;
         let order = self.order(drone.order_id()).await?;
+        // The drone may still hold one from the demo, until a dispatcher fails it.
+        let order = order.filter(|order| kind == FleetKind::Demo || !order.is_made_up());
         let verdict = match report.confirmation() {
             Some(confirmation) => Some(self.confirm(&mut drone, confirmation).await?),
             None => None,
@@ -189,7 +205,7 @@ impl Reports {
             let keys = read_stops(&self.kv, id).await?;
             drone = keys.stops().applied_to(&drone).unwrap_or(drone);
         }
-        let (rule, city) = (self.rule, Arc::clone(zones));
+        let (rule, city) = (*self.rule.get(kind), Arc::clone(zones));
         let (drone, decision) = off_thread(move || {
             let decision = rule.decide(&drone, order.as_ref(), &city, now);
             (decision.apply(&drone).unwrap_or(drone), decision)

@@ -32,6 +32,7 @@ use self::accept::ReportResponse;
 pub(crate) use self::accept::Reports;
 use self::body::Report;
 use crate::api::handler::Id;
+use crate::kv::read::read;
 
 /// The routes for real drones.
 pub(crate) fn routes() -> Routes<Arc<Reports>> {
@@ -75,8 +76,20 @@ async fn report(
 }
 
 async fn remove(State(reports): State<Arc<Reports>>, Path(Id(id)): Path<Id>) -> Result<Response, ApiError> {
-    remove::remove(&reports.kv, &id).await?;
+    // The record may be all that makes the data real, so the key must say it first.
+    read(|| reports.kind.read()).await?;
+    reports.remove(&id).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+impl Reports {
+    /// Deletes a drone's record.
+    ///
+    /// # Errors
+    /// 404, 409 while it has an order, 503.
+    pub(crate) async fn remove(&self, id: &str) -> Result<(), ApiError> {
+        remove::remove(&self.kv, id).await
+    }
 }
 
 /// A report needs the same right as writing the drone's record in the KV.

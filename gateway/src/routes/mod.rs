@@ -16,7 +16,7 @@ use crate::app::App;
 use crate::cluster::{self, ClusterView};
 use crate::config::Config;
 use crate::dashboard::{self, playback};
-use crate::{alerts, control, drones, feed, openapi, orders, overview, report, scenarios, zones};
+use crate::{alerts, control, drones, feed, fleet_kind, openapi, orders, overview, report, scenarios, zones};
 
 /// All routes. The first argument of `group` is their tag in the OpenAPI document.
 pub(crate) fn routes(app: App, config: &Config, access: &Access, bus: Arc<dyn Bus>) -> Routes {
@@ -32,8 +32,9 @@ pub(crate) fn routes(app: App, config: &Config, access: &Access, bus: Arc<dyn Bu
         .merge(zones.with_state(Arc::clone(&app.zones)))
         .merge(drones.with_state(app.drones))
         .merge(report::routes().with_state(app.reports))
+        .merge(Routes::new().group("fleet", fleet_kind::routes()).with_state(app.kind_switch))
         .merge(alerts.with_state(app.alerts))
-        .group("watching", overview::routes(app.overview, app.slo))
+        .group("watching", overview::routes(app.overview))
         .group("watching", [feed::route(app.feed, Arc::clone(&app.clock))])
         .group("watching", [playback::route(app.recording)])
         .merge(cluster::routes(view, app.kv, bus, app.clock))

@@ -9,6 +9,7 @@ mod cluster;
 mod control;
 mod document;
 mod events;
+mod fleet_kind;
 mod order_terms;
 mod orders;
 mod playback;

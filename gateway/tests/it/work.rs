@@ -8,20 +8,23 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::Query;
 use bus::{Bus, Topic};
+use domain::geo::Point;
 use http::{Method, Uri};
 use kv_client::testing::FakeKv;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::fleet_kind::report;
 use crate::world::{World, an_order};
 
 /// Playback refreshes the statistics by the time of day, which this test does not control.
 const BY_WALL_CLOCK: f64 = f64::INFINITY;
 
 /// The operations of a gateway's periodic loops, and the most of each in a second.
-const POLLS: [(&str, f64); 9] = [
+const POLLS: [(&str, f64); 10] = [
     ("cas gateway:", 0.5),
+    ("get fleet_kind", 1.1),
     ("get fleet_out_of_service", 0.2),
     ("get gateway:", 0.5),
     ("get stats:", BY_WALL_CLOCK),
@@ -109,4 +112,19 @@ async fn idle_seconds_and_accepted_orders() {
     }
     let expected = ["cas idem:", "put open:", "cas delivery:"].map(|name| (name.to_owned(), ORDERS));
     assert_eq!(work, expected.into());
+}
+
+#[tokio::test]
+async fn a_known_drone_s_report_does_not_read_the_kind_of_the_data() {
+    const REPORTS: u32 = 20;
+    let (world, counts) = counted().await;
+    let place = Point::new(41.88, 12.48);
+    report(&world, place).await;
+    counts.lock().unwrap().clear();
+    let since = Instant::now();
+    for _ in 0..REPORTS {
+        report(&world, place).await;
+    }
+    let reads = counts.lock().unwrap().get("get fleet_kind").copied().unwrap_or(0);
+    assert!(u64::from(reads) <= 2 + since.elapsed().as_secs(), "{reads} reads");
 }

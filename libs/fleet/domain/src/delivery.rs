@@ -39,6 +39,9 @@ pub const REASON_OUT_OF_RANGE: &str = "out_of_range";
 /// `reason`: the drone was lost with the parcel on board.
 pub const REASON_DRONE_LOST: &str = "drone_lost";
 
+/// `reason`: it was made up for a demo, and the data are [real](crate::fleet_kind).
+pub const REASON_MADE_UP: &str = "made_up";
+
 /// `waits_for` of an order that is not due yet.
 pub const WAITS_FOR_ITS_TIME: &str = "scheduled for later (not_before)";
 
@@ -234,6 +237,10 @@ pub struct Delivery {
     #[serde(default, skip_serializing_if = "Lenient::is_absent")]
     #[schemars(with = "String")]
     pub chain: Lenient<String>,
+    /// Present if it was [made up](crate::fleet_kind::MADE_UP_KEY_PREFIX) for a demo or a load test.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub made_up: Lenient<bool>,
     /// For the last order of a wave of `ordergen`: when the next wave begins, Unix seconds. The dashboard shows it.
     #[serde(default, skip_serializing_if = "Lenient::is_absent")]
     #[schemars(skip)]
@@ -356,6 +363,7 @@ impl Delivery {
             aborted_pickups: Lenient::ABSENT,
             assignment_request: Lenient::ABSENT,
             chain: Lenient::ABSENT,
+            made_up: Lenient::ABSENT,
             next_wave_at: Lenient::ABSENT,
             reference: order.reference.clone().into(),
             tenant: Lenient::ABSENT,
@@ -374,6 +382,12 @@ impl Delivery {
     #[must_use]
     pub fn is_scheduled(&self, now: f64) -> bool {
         self.status == DeliveryStatus::Pending && self.not_before.is_some_and(|not_before| now < not_before)
+    }
+
+    /// Whether it was made up, so that no drone of a real fleet may fly it.
+    #[must_use]
+    pub fn is_made_up(&self) -> bool {
+        self.made_up.get() == Some(&true)
     }
 
     /// The class of drone that carries it.

@@ -3,8 +3,9 @@
 //! A drone that cannot is *stranded*: its battery is too low, the city has changed around it, or no-fly zones enclose it. It gets no order
 //! and is sent nowhere, until somebody charges or moves it.
 
-use crate::drone::{Drone, DroneStatus, number_of};
+use crate::drone::{Drone, DroneStatus};
 use crate::energy::{EnergyModel, FULL_PCT};
+use crate::fleet_kind::Pilot;
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
 
@@ -66,7 +67,7 @@ impl Drone {
     /// Whether drone-sim created it.
     #[must_use]
     pub fn is_of_simulator(&self) -> bool {
-        number_of(&self.id).is_some() && !self.self_reporting
+        Pilot::of(&self.id, Some(&self.self_reporting.into())) == Pilot::Simulator
     }
 
     /// Whether it is on its way to a charge point, or charges there.

@@ -23,10 +23,11 @@ const DRONE_FIELDS: [(&str, bool); 10] = [
     ("wait_at", true),
 ];
 
-const DELIVERY_FIELDS: [(&str, bool); 6] = [
+const DELIVERY_FIELDS: [(&str, bool); 7] = [
     ("aborted_pickups", true),
     ("assignment_request", true),
     ("chain", true),
+    ("made_up", false),
     ("next_wave_at", false),
     ("reference", true),
     ("tenant", true),

@@ -11,7 +11,7 @@ use crate::line::Tenths;
 use crate::spec::{Objective, Until};
 
 /// Values of `reason` for orders that were impossible to deliver.
-const IMPOSSIBLE: [&str; 3] = ["out_of_area", "out_of_range", "no_fly_zone"];
+const IMPOSSIBLE: [&str; 4] = ["out_of_area", "out_of_range", "no_fly_zone", "made_up"];
 
 /// An order, as `GET /deliveries` lists it.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

@@ -22,6 +22,7 @@ const OWN_KEYS: [&str; 9] = [
     keys::ZONES_CONFIG,
     keys::ZONES_FALLBACK,
     keys::DRONES_INDEX,
+    keys::FLEET_KIND,
     keys::DISPATCHER_ALIVE,
     keys::BACKUP_RUNNING,
     keys::FLEET_OUT_OF_SERVICE,

@@ -1,5 +1,6 @@
 //! `dronedispatch fleet`: takes drones out of service and back, recalls them, and ends orders.
 
+mod kind;
 mod lift;
 mod report;
 
@@ -10,6 +11,7 @@ use anyhow::{anyhow, bail};
 use clap::{Subcommand, ValueEnum};
 use domain::control::OutOfService;
 use domain::control::requests::{ChargerChoice, EndRequest, Ending, Note, ParcelChoice, RecallRequest};
+use domain::fleet_kind::{FleetKind, KindResponse};
 use domain::geo::Point;
 use http_client::{Method, StatusCode};
 use kv_api::encode_key;
@@ -102,6 +104,14 @@ enum Action {
         #[arg(long)]
         delivered: bool,
     },
+    /// Make real data a demo again. It deletes the records of your own drones, which must be switched off
+    Demo {
+        /// Do it although orders are open; simulated drones then report them as delivered
+        #[arg(long)]
+        simulate_open_orders: bool,
+    },
+    /// Make the data real now: simulated drones are deleted, and made-up orders fail
+    Real,
 }
 
 /// A reason may begin with a hyphen, as in `-5 °C`. But a flag that was taken for one, such as `--url=…`, could stop another fleet.
@@ -187,6 +197,10 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
             let response = api.send::<Value>(Method::POST, &path, &EndRequest { status, reason }).await?;
             args.print(&response, report::order)
         }
+        Action::Demo { simulate_open_orders } => {
+            args.print_kind(kind::set(&api, FleetKind::Demo, *simulate_open_orders).await?)
+        }
+        Action::Real => args.print_kind(kind::set(&api, FleetKind::Real, false).await?),
     }
 }
 
@@ -237,7 +251,7 @@ async fn status(api: &Gateway) -> anyhow::Result<Status> {
     let Drones { items } = api.get("/drones").await?;
     // Drones write their records themselves, so one may be unreadable.
     let drones = items.iter().filter_map(|drone| DroneState::deserialize(drone).ok());
-    Ok(Status::new(fleet.out_of_service, drones.collect(), fleet.unmarked))
+    Ok(Status::new(kind::get(api).await?, fleet.out_of_service, drones.collect(), fleet.unmarked))
 }
 
 /// Names the flag of a rejected field.
@@ -256,6 +270,10 @@ impl Args {
         let text = if self.json { format!("{response}\n") } else { in_words(&T::deserialize(response)?) };
         screen::answer(&text)?;
         Ok(0)
+    }
+
+    fn print_kind(&self, response: KindResponse) -> anyhow::Result<u8> {
+        self.print(&response, |response: &KindResponse| kind::line(response.kind))
     }
 
     fn print_service(&self, target: &Target, response: &Value) -> anyhow::Result<u8> {

@@ -3,6 +3,7 @@
 use domain::control::requests::FleetService;
 use domain::control::{OutOfService, Recall};
 use domain::delivery::Delivery;
+use domain::fleet_kind::FleetKind;
 use domain::geo::Point;
 use serde::{Deserialize, Serialize};
 use service::visible::visible_in_line;
@@ -10,6 +11,7 @@ use service::visible::visible_in_line;
 /// What operators have decided.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Status {
+    kind: FleetKind,
     /// The stop of the whole fleet.
     out_of_service: Option<OutOfService>,
     /// Those that are recalled, or out of service by themselves.
@@ -19,6 +21,7 @@ pub(super) struct Status {
 impl Status {
     /// From the fleet's stop, all `drones`, and the stops that none of their records shows.
     pub(super) fn new(
+        kind: FleetKind,
         out_of_service: Option<OutOfService>,
         mut drones: Vec<DroneState>,
         unmarked: Vec<DroneState>,
@@ -30,7 +33,7 @@ impl Status {
             }
         }
         drones.retain(DroneState::is_withheld_by_itself);
-        Self { out_of_service, drones }
+        Self { kind, out_of_service, drones }
     }
 }
 
@@ -55,7 +58,8 @@ impl DroneState {
 
 pub(super) fn status(status: &Status) -> String {
     let drones: String = status.drones.iter().map(drone).collect();
-    format!("{}{drones}", fleet_line(status.out_of_service.as_ref()))
+    let real = if status.kind == FleetKind::Real { super::kind::line(status.kind) } else { String::new() };
+    format!("{real}{}{drones}", fleet_line(status.out_of_service.as_ref()))
 }
 
 pub(super) fn fleet(fleet: &FleetService) -> String {
