@@ -1,10 +1,10 @@
-//! Data that a real drone has used are never simulated, whatever flags the next start has.
+//! Data that a real drone has used are never simulated, and a stop outlasts a late request and a restore.
 
 use serde_json::{Value, json};
 
 use crate::installation::{Installation, TIMEOUT};
 use crate::process::wait_until;
-use crate::system::{FAST_FLIGHTS, order, turn};
+use crate::system::{FAST_FLIGHTS, Options, System, body, lb_retries, ok, order, send, turn};
 
 /// The generator would place an order at once, and many more within a second.
 const EAGER: [(&str, &str); 1] = [("LOW_RPS", "20")];
@@ -51,4 +51,66 @@ async fn a_restart_without_flags_simulates_nothing_until_the_data_are_made_a_dem
     })
     .await;
     up.stop();
+}
+
+#[tokio::test]
+async fn a_restore_stops_a_real_fleet_and_an_order_that_has_arrived_since_is_not_flown_again() {
+    let _turn = turn().await;
+    let [data, new_data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
+    let up = Installation::start(data.path(), &["--drones", "0"], &[]);
+    let mut parcel = order(1);
+    parcel["weight"] = 1.into();
+    let report = json!({"pos": parcel["origin"], "battery": 100, "landed": false});
+    let goal = async |up: &Installation| up.call("", "POST /drones/my-drone/report", &report).await["goal"].take();
+    goal(&up).await;
+    let id = up.call("", "POST /deliveries", &parcel).await["id"].as_str().expect("an id").to_owned();
+    wait_until(TIMEOUT, "the drone has the parcel", async || goal(&up).await["action"] == "deliver").await;
+    let file = up.file("all.jsonl");
+    assert!(up.transfer(&["backup", &file], "").await.is_success);
+    up.stop();
+
+    let up = Installation::start(new_data.path(), &["--kv-only"], &[]);
+    let restored = up.transfer(&["restore", &file, "--parts", "kv"], "").await;
+    assert!(restored.is_success && restored.stderr.contains("is now out of service"), "{}", restored.stderr);
+    assert!(restored.stderr.contains(&id), "{}", restored.stderr);
+    up.stop();
+
+    let up = Installation::start(new_data.path(), &[], &[]);
+    let held = goal(&up).await;
+    assert_eq!([&held["action"], &held["waypoints"]], [&json!("hold"), &json!([])]);
+    let lb = up.lb();
+    for words in [&["end", &id, "--delivered", "--reason", "flown"][..], &["resume", "--all"]] {
+        let done = up.run(&[&["fleet", "--url", &lb], words].concat(), "").await;
+        assert!(done.is_success, "{}", done.stderr);
+    }
+    assert_eq!(get(&up, &format!("/deliveries/{id}")).await["status"], "delivered");
+    assert_eq!(goal(&up).await["delivery_id"], Value::Null);
+    up.stop();
+}
+
+#[tokio::test]
+async fn a_resume_that_waited_in_a_paused_gateway_lifts_no_later_stop() {
+    let _turn = turn().await;
+    let system = System::start(Options::default()).await;
+    let (http, paused, other) = (&system.http, &system.gateways[0], &system.gateways[1]);
+    let stop_url = format!("{}/fleet/out-of-service", other.url());
+    let resumes = async || {
+        let metrics = send(http.get(format!("{}/metrics", paused.url()))).await.text().await.expect("text");
+        let is_resume = |line: &&str| line.contains("DELETE") && line.contains("/fleet/out-of-service");
+        metrics.lines().filter(is_resume).map(str::to_owned).collect::<Vec<_>>()
+    };
+    // lb ejects a gateway that is silent for long, so each attempt pauses it anew.
+    wait_until(TIMEOUT, "lb has repeated a resume at another gateway", async || {
+        let (retries, handled) = (lb_retries(http, &system.lb.url()).await, resumes().await);
+        assert!(ok(http.put(&stop_url)).await);
+        paused.signal("STOP");
+        assert!(ok(http.delete(system.url("/fleet/out-of-service"))).await);
+        let was_repeated = lb_retries(http, &system.lb.url()).await > retries;
+        assert!(ok(http.put(&stop_url)).await);
+        paused.signal("CONT");
+        // The gateway may drop the request instead, because lb has closed its connection.
+        was_repeated && resumes().await != handled
+    })
+    .await;
+    assert!(body(send(http.get(&stop_url)).await).await["out_of_service"].is_object());
 }

@@ -207,7 +207,7 @@ async fn race(at: usize, interruption: Interruption) -> Option<(Delivery, Delive
 async fn a_pick_up_or_a_cancellation_at_any_moment_of_a_swap_has_won() {
     for interruption in [Interruption::Pickup, Interruption::Cancellation, Interruption::Retreat] {
         let mut at = 0;
-        while race(at, interruption).await.is_some() {
+        while Box::pin(race(at, interruption)).await.is_some() {
             at += 1;
         }
         assert!(at >= 8, "{interruption:?}: {at} calls");
@@ -217,7 +217,7 @@ async fn a_pick_up_or_a_cancellation_at_any_moment_of_a_swap_has_won() {
 #[tokio::test]
 async fn a_drone_that_arrives_at_any_moment_of_a_swap_keeps_its_order() {
     let (mut at, mut kept, mut restored) = (0, 0, 0);
-    while let Some((before, after)) = race(at, Interruption::Arrival).await {
+    while let Some((before, after)) = Box::pin(race(at, Interruption::Arrival)).await {
         if before.drone_id.as_deref() == Some("drone-1") {
             // Whatever else was written, drone-1 still has the order.
             assert_eq!((after.drone_id.as_deref(), after.swaps), (Some("drone-1"), 0), "call {at}");

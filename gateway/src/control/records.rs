@@ -3,7 +3,6 @@
 use domain::control::Marked as _;
 use domain::control::stops::{StopKeys, Stops};
 use domain::drone::Drone;
-use domain::keys;
 use kv_client::{KvError, Swap, Versioned};
 use serde_json::{Value, json};
 use service::http::ApiError;

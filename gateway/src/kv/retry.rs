@@ -203,10 +203,18 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_attempt_without_a_permit_is_not_sent() {
         let (permits, until) = (Semaphore::new(1), Instant::now() + REQUEST_TIMEOUT);
-        let hang = || Budget::start().attempt_once(&permits, until, std::future::pending::<Result<(), KvError>>);
+        let hang = || {
+            Budget { permits: &permits, ..Budget::start() }
+                .attempt_once(until, std::future::pending::<Result<(), KvError>>)
+        };
         let (sent, queued) = tokio::join!(hang(), hang());
         assert!(matches!(sent, Err(KvError::Unknown { .. })));
         assert!(matches!(queued, Err(KvError::Unavailable { .. })));
+    }
+
+    #[test]
+    fn an_operator_s_action_does_not_share_the_permits_of_other_requests() {
+        assert!(!std::ptr::eq(Budget::urgent().permits, Budget::start().permits));
     }
 
     /// Sends a request with an extendable budget to a KV that is alive for `alive_for` and works again after `recovers_after`.

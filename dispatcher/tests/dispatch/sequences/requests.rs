@@ -267,12 +267,12 @@ async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
 
 #[tokio::test]
 async fn a_late_request_undoes_no_later_one() {
-    use Action::{Deliver, Request, Round, Send, Withdraw};
-    explore_requests(&[Request(A), Request(B), Withdraw, Send(Some(A)), Send(None), Deliver, Round]).await;
+    use Action::{Deliver, Request, Round, Send, ToggleB, Withdraw};
+    explore_requests(&[Request(A), Request(B), Withdraw, Send(Some(A)), Send(None), Deliver, Round, ToggleB]).await;
 }
 
 #[tokio::test]
 async fn a_restored_request_waits_until_the_fleet_is_resumed() {
     use Action::{Backup, Request, Restore, ResumeFleet, Round, Withdraw};
-    explore_requests(&[Request(A), Withdraw, Backup, Restore, ResumeFleet, Round]).await;
+    explore_requests(&[Request(A), Request(B), Withdraw, Backup, Restore, ResumeFleet, Round]).await;
 }

@@ -29,6 +29,8 @@ pub(super) struct Reference {
     pub(super) is_dispatched: bool,
     /// A restore has stopped the fleet.
     pub(super) is_restored: bool,
+    /// That stop has not ended, or no round has followed its end.
+    pub(super) may_hold: bool,
     /// What operators have done since the late request was sent.
     pub(super) since_sent: Vec<Request>,
 }
@@ -101,13 +103,13 @@ impl Reference {
             require(!(may_start && self.recall == Recall::Latest), "a later recall starts it")?;
             return require(!(may_start && now.has_parcel), "a drone in service delivers its parcel");
         }
-        require(!now.has_parcel || self.is_restored, "a drone in the air delivers its parcel")?;
+        require(!now.has_parcel || self.may_hold, "a drone in the air delivers its parcel")?;
         // A simulated drone without a task is on the ground at once.
         if craft.pilot != Pilot::Simulated {
             require(!now.is_in_zone, "a drone in the air leaves a zone")?;
             require(!is_low, "a drone that hovers with a low battery lands at a charger")?;
         }
-        let is_due = self.must_reach_charger && self.is_dispatched && !self.is_restored;
+        let is_due = self.must_reach_charger && self.is_dispatched && !self.may_hold;
         require(
             !is_due || craft.pilot == Pilot::Simulated && self.recall != Recall::None,
             "a drone that a stop leaves without a task flies to a charger",

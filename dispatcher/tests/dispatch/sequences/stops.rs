@@ -281,7 +281,7 @@ impl System {
             self.keys.fleet = Some(Stop::of_fleet(&json!(mark), NEW.to_string()));
             self.record = self.marked();
         }
-        (self.reference.is_fleet_stopped, self.reference.is_restored) = (true, true);
+        (self.reference.is_fleet_stopped, self.reference.is_restored, self.reference.may_hold) = (true, true, true);
         (self.reference.is_dispatched, self.reference.must_reach_charger) = (false, false);
         self.reference.note_stop();
     }
@@ -420,6 +420,7 @@ impl System {
         let reference = &mut self.reference;
         reference.must_reach_charger |= is_fetching && reference.is_out_of_service();
         (reference.has_unmarked_stop, reference.has_lost_order) = (false, false);
+        reference.may_hold = reference.is_restored;
         let has_new_order = !had_order && self.order.status.has_drone();
         require(!has_new_order || reference.may_get_order(), "a stopped or recalled drone gets no order")?;
         let keeps_order = self.order.status.has_drone() && !self.order.is_on_board();

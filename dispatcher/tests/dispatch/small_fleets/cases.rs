@@ -1,6 +1,6 @@
 //! Orders do not wait for what will not happen. A drone flies 0.93 km a second.
 
-use domain::condition::clear_on_resume;
+use domain::control::stops::Stops;
 use domain::delivery::DeliveryStatus;
 use domain::drone::DroneStatus;
 use domain::lenient::Lenient;
@@ -131,7 +131,7 @@ async fn an_unreadable_hold_keeps_a_drone_on_the_ground_until_it_is_resumed() {
             assert_eq!((town.world.status(&id), town.world.drone(1).pos), (DeliveryStatus::Pending, at(1.0, 0.0)));
             town.world.edit_drone(1, |drone| {
                 let mut record = json!(drone);
-                clear_on_resume(record.as_object_mut().unwrap());
+                Stops::default().resume(record.as_object_mut().unwrap());
                 *drone = serde_json::from_value(record).unwrap();
             });
             town.pickup_sec(&id).await;

@@ -23,6 +23,7 @@ AlertKind: TypeAlias = Literal[
     "parcel_lost",
     "drone_lost",
     "drone_stranded",
+    "order_late",
     "drone_outside_area",
     "mission_interrupted",
     "fleet_stopped",
@@ -39,6 +40,7 @@ What an alert is about, the gravest first. Later releases may add kinds.
 - `parcel_lost`: A drone was lost with a parcel on board. It lasts until somebody acknowledges it.
 - `drone_lost`: A drone has the status `lost`.
 - `drone_stranded`: A drone's battery reaches no charger.
+- `order_late`: A critical order is estimated to arrive after its deadline, or is still open then. It lasts until the order ends.
 - `drone_outside_area`: A drone's position lies outside the area of a city with `stay_in_area`.
 - `mission_interrupted`: A drone holds, charges first, returns its parcel or stays on the ground, because it cannot go on safely; or it has `faults`.
 - `fleet_stopped`: An operator has taken the whole fleet out of service.
@@ -91,7 +93,7 @@ Why a request for a drone was not carried out.
 - `drone_unavailable`: The drone is removed, lost, stranded, faulty, out of service, recalled, or cannot be woken.
 - `timeout`: It has waited for an hour.
 - `picked_up`: The parcel was picked up first.
-- `order_ended`: The order was cancelled or has failed first.
+- `order_ended`: The order has ended first.
 - `overridden`: A program that ignores requests has assigned another drone.
 """
 
@@ -404,8 +406,8 @@ Ending: TypeAlias = Literal["failed", "delivered"]
 """
 How an operator ends a delivery.
 
-- `failed`: The parcel does not arrive.
-- `delivered`: The parcel was handed over by hand.
+- `failed`: The parcel is on board, and does not arrive.
+- `delivered`: The parcel has arrived in another way, or since the backup that was restored.
 """
 
 
@@ -422,6 +424,15 @@ class Error(TypedDict):
     """The request may have taken effect."""
     status: NotRequired[DeliveryStatus]
     """The status that prevents cancelling or ending the order."""
+
+
+FleetKind: TypeAlias = Literal["demo", "real"]
+"""
+Whether the data belong to a demo or to a real fleet.
+
+- `demo`: Simulated drones and made-up orders are allowed, also beside drones of the user's own.
+- `real`: Only the user's own drones fly, and only orders that somebody has placed.
+"""
 
 
 GoalAction: TypeAlias = Literal["stay", "pick_up", "deliver", "charge", "hold"]
@@ -450,7 +461,7 @@ Why a drone must not fly to its goal.
 - `no_route`: No-fly zones enclose the drone or its goal, or lengthen the route beyond its range for a while.
 - `low_battery`: Its battery is too low. With `hold` it reaches no charger, and should land.
 - `out_of_range`: No full battery takes the parcel to its destination.
-- `out_of_service`: An operator has stopped it. No goal has this reason.
+- `out_of_service`: It is stopped. A goal has this reason only after a restore, until an operator has checked the orders.
 """
 
 
@@ -465,6 +476,22 @@ class Identity(TypedDict):
     """What it may do."""
     tenant: str
     """The tenant whose data it creates and may see."""
+
+
+class KindRequest(TypedDict):
+    """The body of `PUT /fleet/kind`."""
+
+    kind: FleetKind
+    """What the data are to be."""
+    simulate_open_orders: NotRequired[bool]
+    """Makes real data a demo although orders are open. Simulated drones then report these as delivered."""
+
+
+class KindResponse(TypedDict):
+    """The body of `GET /fleet/kind`."""
+
+    kind: FleetKind
+    """What the data are now."""
 
 
 class KvfrontFigures(TypedDict):
@@ -551,6 +578,8 @@ class OutOfService(TypedDict):
     """Whether this is the stop of the whole fleet. A drone that was taken out by itself does not have it."""
     reason: NotRequired[str]
     """The operator's words."""
+    restored: NotRequired[bool]
+    """Whether a restore has stopped the fleet. Its orders may have been flown since the backup, so not even a drone in the air delivers."""
     since: float
     """Unix seconds."""
 
@@ -912,13 +941,25 @@ class Zone(TypedDict):
     """Row, 0 = northernmost."""
 
 
+ZoneSetBy: TypeAlias = Literal["files", "add", "setting"]
+"""
+How a zone came into the city. New files replace only the zones of files, and a new `NO_FLY_ZONES` only its own.
+
+- `files`: `city set`, `up --city`, or `PUT /zones` without `add`.
+- `add`: `city add`, or `PUT /zones` with `add`.
+- `setting`: `NO_FLY_ZONES`.
+"""
+
+
 class Alert(TypedDict):
     """Something that an operator must know of."""
 
     acknowledged: NotRequired[Acknowledgement]
     """Who acknowledged it, and when."""
+    deadline: NotRequired[float]
+    """The deadline of a late order, Unix seconds."""
     delivery_id: NotRequired[str]
-    """The order whose parcel is lost, or whose mission is interrupted."""
+    """The order that is late, whose parcel is lost, or whose mission is interrupted."""
     detail: NotRequired[str]
     """The cause: a drone's invalid telemetry, its fault or the `reason` of its `trouble`, the operator's reason, the city's problem, or the names of objectives."""
     drone_id: NotRequired[str]
@@ -926,7 +967,7 @@ class Alert(TypedDict):
     ended_at: NotRequired[float]
     """When it ended or was acknowledged, Unix seconds."""
     id: str
-    """For a lost parcel the order's id, for other alerts about drones a UUID, and otherwise the kind."""
+    """For a lost parcel the order's id, for other alerts about drones or orders a UUID, and otherwise the kind."""
     kind: AlertKind
     """What it is about."""
     message: str
@@ -1079,8 +1120,17 @@ class Confirmation(TypedDict):
     """The last step that was confirmed."""
 
 
+class DroneStops(TypedDict):
+    """The stops that hold one drone."""
+
+    fleet_out_of_service: OutOfService | None
+    """The stop of the whole fleet; null without one. A recall lifts both."""
+    out_of_service: OutOfService | None
+    """Its own stop, which a resume lifts; null without one."""
+
+
 class EndRequest(TypedDict):
-    """Ends a delivery after its pick-up. Unknown fields are rejected, because this cannot be undone."""
+    """Ends a delivery. Unknown fields are rejected, because this cannot be undone."""
 
     reason: str
     """Why. It becomes the record's `operator_note`, which the customer can read."""
@@ -1505,6 +1555,8 @@ class NoFlyZone(TypedDict):
     """Places inside it that do not belong to it."""
     name: NotRequired[str]
     """Its name, for people."""
+    set_by: NotRequired[ZoneSetBy]
+    """How it came into the city; absent if that was not recorded."""
     valid: NotRequired[list[Period]]
     """When it applies; absent means always."""
     vertices: list[Point]

@@ -16,7 +16,7 @@ const API_KEYS_MAX: usize = 100;
 /// The half restored prefixes that are remembered, and named in warnings.
 const HALF_RESTORED_MAX: usize = 1_000;
 /// What an installation writes by itself when it starts on empty disks, and what may come and go with its fleet.
-const OWN_KEYS: [&str; 9] = [
+const OWN_KEYS: [&str; 10] = [
     CHECKSUM_KEY,
     domain::keys::ZONES_SETTING,
     keys::ZONES_CONFIG,
