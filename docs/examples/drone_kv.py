@@ -58,7 +58,9 @@ def goal(drone: dict[str, Any], pos: Point, chargers: list[Point]) -> Point | No
         return None
     if is_stopped(drone) and any(is_at(pos, charger) for charger in chargers):  # where it is on the ground
         return None
-    if drone["status"] == "busy":
+    stop = drone.get("out_of_service")
+    is_restored = is_stopped(drone) and isinstance(stop, dict) and stop.get("restored")  # it may have flown its order already
+    if drone["status"] == "busy" and not is_restored:
         found = get("delivery:" + drone["current_delivery"])
         order = found["value"] if found else {}
         # The two records change one after the other: until both agree, the drone waits.

@@ -100,6 +100,11 @@ impl ZonedDrone {
         Self { record, zone: None, telemetry_error: None, last_report: LastReport::default() }
     }
 
+    /// Whether its record has a recall.
+    pub(crate) fn is_recalled(&self) -> bool {
+        self.record.contains_key("recall")
+    }
+
     /// Removes the operator's reason for a stop, which only staff may see.
     fn for_customer(mut self) -> Self {
         if let Some(Value::Object(mark)) = self.record.get_mut("out_of_service") {

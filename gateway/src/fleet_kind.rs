@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
-use domain::drone::HEARTBEAT_SEC;
+use domain::drone::{Drone, HEARTBEAT_SEC};
 use domain::fleet_kind::{Census, FleetKind, KindRequest, KindResponse, Pilot};
 use domain::keys::{self, DRONE_PREFIX, FLEET_KIND, OPEN_PREFIX};
 use domain::telemetry::screen;
@@ -108,11 +108,13 @@ impl KindSwitch {
     /// The user's drones go first: their records alone would make the data real again, and they would get made-up orders.
     async fn make_demo(&self, request: KindRequest) -> Result<(), ApiError> {
         let key = read(|| kind_store::stored(&self.kv)).await?;
-        let own = self.switched_off_drones().await?;
+        let mut own = self.switched_off_drones().await?;
         if !request.simulate_open_orders {
             self.check_no_open_order().await?;
         }
-        for id in own {
+        // A drone with an open order cannot be deleted, so those come first, before anything has changed.
+        own.sort_by_key(|(_, has_order)| !has_order);
+        for (id, _) in own {
             self.reports.remove(&id).await?;
         }
         let swap = self.kv.cas_version(FLEET_KIND, key.version.as_ref(), &FleetKind::Demo, None).await;
@@ -122,11 +124,11 @@ impl KindSwitch {
         Err(ApiError::conflict("the kind of the data was changed meanwhile; check it, and repeat the request"))
     }
 
-    /// The ids of the user's drones.
+    /// The ids of the user's drones, and whether the record of each names an order.
     ///
     /// # Errors
     /// 409 if one of them still reports, 503.
-    async fn switched_off_drones(&self) -> Result<Vec<String>, ApiError> {
+    async fn switched_off_drones(&self) -> Result<Vec<(String, bool)>, ApiError> {
         let page = read(|| self.kv.scan_all::<Value>(DRONE_PREFIX, DRONES_MAX)).await?;
         let mut own = Vec::new();
         for item in page.items {
@@ -135,6 +137,7 @@ impl KindSwitch {
             if Pilot::of(&id, found.as_ref().and_then(|found| found.value.get("self_reporting"))) == Pilot::Simulator {
                 continue;
             }
+            let drone = found.as_ref().and_then(|found| Drone::from_record(&id, &found.value).ok());
             let reported_at = found.and_then(|found| {
                 let record = screen(&id, found.value.as_object()?.clone());
                 self.observer.last_report(&id, &found.version, &record).reported_at
@@ -144,7 +147,7 @@ impl KindSwitch {
                     "drone {id:?} still reports, and would fly made-up orders; switch it off, and wait {SWITCHED_OFF_SEC} s"
                 )));
             }
-            own.push(id);
+            own.push((id, drone.is_none_or(|drone| drone.order_id().is_some())));
         }
         Ok(own)
     }

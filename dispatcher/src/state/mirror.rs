@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use domain::control::Marked as _;
 use domain::delivery::assignment::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
 use domain::drone::{Drone, DroneStatus, DroneType};
@@ -118,8 +119,8 @@ impl Mirror {
         self.invalid.remove(&stored.record.id);
         self.silence.note(&stored.record);
         let known = self.drones.get(&stored.record.id);
-        let is_out = stored.record.is_out_by_itself();
-        self.has_new_marks |= known.is_none_or(|known| known.record.is_out_by_itself() != is_out);
+        let marks = |record: &Drone| (record.is_out_by_itself(), record.marks().is_stop_lifted());
+        self.has_new_marks |= known.is_none_or(|known| marks(&known.record) != marks(&stored.record));
         let state = |record: &Drone| (record.status, record.may_get_orders());
         self.changes += u64::from(known.is_none_or(|known| state(&known.record) != state(&stored.record)));
         self.drones.insert(stored.record.id.clone(), stored);

@@ -13,7 +13,7 @@ pub(crate) struct KnownStops {
     pub(crate) fleet: Option<Stop>,
     /// By the drone's id.
     pub(crate) own: HashMap<String, Stop>,
-    /// By the drone's id. They are read only while a record shows a stop as lifted.
+    /// By the drone's id. They are read only while a stop exists.
     pub(crate) lifts: HashMap<String, Lift>,
     /// When `own` and `lifts` are read again.
     pub(crate) due: Timer,

@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use dispatcher::store::Store;
-use domain::control::OutOfService;
 use domain::control::requests::Ending;
+use domain::control::{OutOfService, Permission};
 use domain::delivery::DeliveryStatus;
 use domain::drone::{Drone, DroneStatus, number_of};
 use domain::geo::Point;
@@ -283,6 +283,20 @@ async fn a_stop_in_the_record_alone_gets_its_key_so_that_the_drone_cannot_remove
         assert!(!world.until(3.0, |world| world.status(&id).has_drone()).await);
         assert_eq!(world.drone(1).out_of_service.unwrap().reason.unwrap(), "rotor");
     }
+}
+
+#[tokio::test]
+async fn a_recall_lifts_a_stop_for_one_flight_only() {
+    let mut world = World::new(1, rules());
+    let (home, far) = (world.drone(1).pos, world.zones.zones[3].charge);
+    take_out(&world, 1);
+    world.kv.set_drone(world.recalled(world.drone(1), Some(far)));
+    assert!(world.until(60.0, |world| world.drone(1).pos == far && world.drone(1).recall.is_none()).await);
+    assert!(world.until(8.0, |world| !world.kv.stop_keys("drone-1").stops().are_lifted()).await);
+    let now = world.now();
+    world.edit_drone(1, |drone| *drone = drone.recalled(Some(home), now).sent_home(home).unwrap());
+    world.engine.round(Notifications::default()).await.unwrap();
+    assert!(world.until(1.0, |world| world.drone(1).permission() == Permission::Nothing).await);
 }
 
 #[tokio::test]

@@ -30,7 +30,7 @@ fn request(world: &World, id: &str, drone: &str) {
 }
 
 fn withdraw(world: &World, id: &str) {
-    store(world, &outcome(world, id).withdraw(&world.delivery(id)).unwrap());
+    store(world, &outcome(world, id).withdraw(&world.delivery(id), world.now()).unwrap());
 }
 
 fn outcome(world: &World, id: &str) -> AssignmentRequest {

@@ -64,7 +64,7 @@ pub(super) async fn withdraw(
     let precondition = Precondition::of(&headers, &control);
     detached(async move {
         let withdraw = |order: &Delivery| {
-            let next = request_of(order)?.withdraw(order).map_err(too_late(order))?;
+            let next = request_of(order)?.withdraw(order, control.now()).map_err(too_late(order))?;
             if_seen(&precondition, order, next)
         };
         let order = change(&control.orders, &id, "updated to withdraw the requested drone", &withdraw).await?;

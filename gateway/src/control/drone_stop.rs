@@ -5,9 +5,9 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use domain::control::OutOfService;
 use domain::control::requests::{DroneStops, Note};
 use domain::control::stops::{Stop, StopKeys, Stops};
+use domain::control::{Marked as _, OutOfService};
 use domain::drone::Drone;
 use domain::keys;
 use http::{HeaderMap, StatusCode};
@@ -85,14 +85,14 @@ async fn stop_drone(
         "the stop is stored, but the drone's record is not marked yet, so it may still take off: {}",
         error.detail
     ));
-    keys.stops().stop(&mut found.value, &mark);
+    found.value.stop(&mark);
     Ok((StatusCode::ACCEPTED, control.drones.with_zone(found)))
 }
 
 /// The marked record; `None` if the drone has none. A report that loses a race copies the stop itself, so the reports cannot keep winning.
 async fn mark_record(control: &Control, id: &str, mark: &OutOfService) -> Result<Option<Versioned<Fields>>, ApiError> {
-    let stop = |stored: &mut Fields, stops: Stops<'_>| {
-        stops.stop(stored, mark);
+    let stop = |stored: &mut Fields, _: Stops<'_>| {
+        stored.stop(mark);
         call_off_flight(control, id, stored)
     };
     Ok(edit_patiently(control, id, &stop).await?.0)

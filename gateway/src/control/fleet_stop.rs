@@ -1,15 +1,15 @@
 //! Takes the whole fleet out of service, and puts it back.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::response::Response;
 use domain::control::requests::{FleetService, Note};
-use domain::control::stops::{Stop, Stops};
+use domain::control::stops::{Lift, Stop, Stops};
 use domain::control::{Marked as _, OutOfService, Permission, Revision};
 use domain::drone::Drone;
-use domain::keys::{self, FLEET_OUT_OF_SERVICE, STOP_PREFIX};
+use domain::keys::{self, FLEET_OUT_OF_SERVICE, RECALL_PREFIX, STOP_PREFIX};
 use futures_util::{TryStreamExt, stream};
 use http::HeaderMap;
 use kv_api::RawValue;
@@ -143,9 +143,13 @@ async fn resume_fleet(control: &Control, precondition: &Precondition) -> Result<
 /// for drones that read only their record, and even if the stop ends before the dispatcher has seen it.
 async fn override_recalls(control: &Control) -> Result<(), ApiError> {
     let drones = read(|| control.kv.scan_all::<Drone>(keys::DRONE_PREFIX, SCANNED_MAX)).await?;
-    let recalled = (drones.into_good().map(|found| found.value))
-        .filter(|drone| drone.permission() == Permission::TakeOff)
-        .map(|drone| Ok(drone.id));
+    let drones = drones.into_good().map(|found| found.value);
+    let mut ids: BTreeSet<String> =
+        drones.filter(|drone| drone.permission() == Permission::TakeOff).map(|drone| drone.id).collect();
+    // A recall that has lifted the former stop may not have reached its record yet.
+    let lifts = read(|| control.kv.scan_all::<Lift>(RECALL_PREFIX, SCANNED_MAX)).await?;
+    let lifts = lifts.into_good().filter(|found| found.value.fleet_stop.is_some());
+    ids.extend(lifts.filter_map(|found| Some(found.key.strip_prefix(RECALL_PREFIX)?.to_owned())));
     let mark = |id: String| async move {
         let edit = |stored: &mut Fields, stops: Stops<'_>| {
             stops.apply(stored);
@@ -153,7 +157,7 @@ async fn override_recalls(control: &Control) -> Result<(), ApiError> {
         };
         records::edit(control, &id, &edit).await.map(drop)
     };
-    stream::iter(recalled.collect::<Vec<_>>()).try_for_each_concurrent(CONCURRENT_EDITS, mark).await
+    stream::iter(ids.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_EDITS, mark).await
 }
 
 async fn stop_fleet(control: &Control, reason: Option<&Note>) -> Result<OutOfService, KvError> {

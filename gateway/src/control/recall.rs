@@ -131,6 +131,11 @@ async fn recall(
     } else if request.reason.is_some() {
         warnings.add("reason is ignored: no parcel is returned");
     }
+    if !drone.is_recalled() && (keys.own.is_some() || keys.fleet.is_some()) {
+        // It stands at the charger already. If this fails, the dispatcher does it.
+        let used_up = Lift { version: lift.clone(), ..keys.stops().lifted(control.now()) }.used_up();
+        let _ = replace(control, id, &keys::recall_key(id), Some(lift), &json!(used_up)).await;
+    }
     tracing::info!(drone = id, "recalled");
     Ok(drone)
 }

@@ -67,7 +67,8 @@ pub(super) async fn update(control: &Control, id: &str, change: &Change<'_>) -> 
     Ok(control.drones.with_zone(stored.ok_or_else(no_drone)?))
 }
 
-/// Changes a record, whether or not it is valid.
+/// Changes a record, whether or not it is valid. It is written even if it stays the same: the new version fails the write of an earlier
+/// request that still waits in a paused gateway or kvfront.
 ///
 /// # Errors
 /// Those of `edit`, 503.
@@ -81,22 +82,16 @@ async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<
     // The keys fit a later record only while it has the same marks.
     let mut first = None;
     for _ in 0..RACES_MAX {
-        let Some(Versioned { key, value: stored, version }) = found else {
+        let Some(Versioned { key, mut value, version }) = found else {
             return Ok(Ok((None, keys)));
         };
-        if *first.get_or_insert_with(|| stored.marks()) != stored.marks() {
+        if *first.get_or_insert_with(|| value.marks()) != value.marks() {
             break;
         }
-        let mut value = stored.clone();
         if let Err(rejected) = edit(&mut value, keys.stops()) {
             return Ok(Err(rejected));
         }
-        let swap = if value == stored {
-            Swap::Done(version)
-        } else {
-            control.kv.cas_version(&key, Some(&version), &value, None).await?
-        };
-        match swap {
+        match control.kv.cas_version(&key, Some(&version), &value, None).await? {
             Swap::Done(version) => return Ok(Ok((Some(Versioned { key, value, version }), keys))),
             // A report has to read before it writes. Writing from the returned record takes half that time.
             refused => found = refused.found(&key)?.map(with_fields),

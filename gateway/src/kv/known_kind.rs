@@ -37,6 +37,11 @@ impl KnownKind {
         }
     }
 
+    /// Whether the last read found real data whose key does not say so yet.
+    pub(crate) fn is_unstored(&self) -> bool {
+        self.view() == View::RealUnstored
+    }
+
     /// As [`Self::last`], but a gateway that has just started reads it first.
     pub(crate) async fn recent(&self) -> Result<FleetKind, KvError> {
         if self.view() == View::Unread { self.read().await } else { Ok(self.last()) }

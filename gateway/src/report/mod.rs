@@ -78,6 +78,11 @@ async fn report(
 async fn remove(State(reports): State<Arc<Reports>>, Path(Id(id)): Path<Id>) -> Result<Response, ApiError> {
     // The record may be all that makes the data real, so the key must say it first.
     read(|| reports.kind.read()).await?;
+    if reports.kind.is_unstored() {
+        return Err(ApiError::unavailable(
+            "the KV could not store that the data are real, so no drone is deleted; try again",
+        ));
+    }
     reports.remove(&id).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -174,7 +174,6 @@ async fn a_misplaced_or_misspelt_add_does_not_replace_the_zones() {
 
 #[tokio::test]
 async fn every_request_that_removes_zones_gets_a_warning() {
-    let world = World::start().await;
     let fire = circle(7.43, 46.93, 0.004, 12);
     for (query, body, removes) in [
         ("", fire.clone(), true),
@@ -184,6 +183,8 @@ async fn every_request_that_removes_zones_gets_a_warning() {
         ("", json!([zone(), fire]), false),
         ("", json!({"chargers": [{"lat": 46.94, "lon": 7.44}]}), false),
     ] {
+        // An added zone would outlast the next files.
+        let world = World::start().await;
         set_bern(&world, 20).await;
         let (status, report) = send(put(&world, query, &body)).await;
         let warns = report["warnings"].to_string().contains("zones are removed");

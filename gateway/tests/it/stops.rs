@@ -141,6 +141,24 @@ async fn a_recall_to_where_the_drone_stands_ends_at_once() {
     stop(&world, OUT).await;
     let (status, drone) = post(&world, "/drones/a/recall", Value::Null).await;
     assert_eq!((status, drone.get("recall")), (200, None), "{drone}");
+    edit_record(&world, |record| (record["recall"], record["status"]) = (json!({"since": 4e9}), json!("charging")));
+    assert!(!takes_off(&world).await, "that recall is used up");
+}
+
+#[tokio::test]
+async fn a_repeated_stop_fails_the_write_of_a_recall_that_waits_in_the_kv() {
+    for path in [OUT, FLEET] {
+        let world = with_landed_drone().await;
+        stop(&world, path).await;
+        takes_off(&world).await;
+        let record = world.kv.value("drone:a").unwrap();
+        // The state of a recall between its two writes.
+        recall(&world).await;
+        world.kv.set("drone:a", &record);
+        let waiting = world.kv.with(|store| store.version("drone:a"));
+        stop(&world, path).await;
+        assert_ne!(world.kv.with(|store| store.version("drone:a")), waiting, "{path}");
+    }
 }
 
 /// What lb sends after it has asked for the condition. It reaches the gateway when the result is awaited.
@@ -215,11 +233,18 @@ async fn a_late_request_for_a_drone_does_not_undo_its_withdrawal() {
 
 #[tokio::test]
 async fn a_stop_that_comes_while_a_bare_resume_waits_for_the_kv_holds() {
+    test_support::idle_clock::start();
     for (path, key) in [(FLEET, "fleet_out_of_service"), (OUT, KEY)] {
         let world = with_landed_drone().await;
         stop(&world, path).await;
-        world.kv.before_next(Call::Delete, move |store| drop(store.set(key, &json!({"since": 5, "reason": "later"}))));
-        assert_eq!(world.delete(path).await.0, 412, "{path}");
+        // The request reads the stop, and then waits at its next call.
+        world.kv.delay(Duration::from_millis(200));
+        let (kv, reads) = (&world.kv, if path == FLEET { 1 } else { 3 });
+        let stop_again = async {
+            tokio::time::sleep(Duration::from_millis(200) * reads + Duration::from_millis(100)).await;
+            kv.set(key, &json!({"since": 5, "reason": "later"}));
+        };
+        assert_eq!(tokio::join!(world.delete(path), stop_again).0.0, 412, "{path}");
         assert_eq!(world.kv.value(key).unwrap()["reason"], "later");
     }
 }

@@ -13,7 +13,7 @@ use domain::control::stops::{Lift, Stop, Stops};
 use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys::{self, RECALL_PREFIX, STOP_PREFIX};
-use kv_client::{KvError, OpResult, Swap, op};
+use kv_client::{KvError, OpResult, Swap, Version, op};
 use serde_json::{Map, Value};
 
 use crate::limits::{FLEET_PAGE, MIRROR_DRONES_MAX};
@@ -21,6 +21,9 @@ use crate::state::State;
 
 /// Seconds between two scans of the single drones' stops while no mark changes. Only a stop that got 202 waits for that.
 const STOPS_EVERY_SEC: f64 = 2.0;
+
+/// Seconds after its key within which a recall is in the record. A gateway spends at most two on each of the writes.
+const RECALL_STORED_SEC: f64 = 5.0;
 
 /// Reads the stops, and copies them into the drones' records, or removes them from there. Returns whether any drone's stop is new or gone.
 pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
@@ -39,6 +42,7 @@ pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
         state.mirror.has_new_marks = false;
         state.stops.due.done(state.parts.clock.now_unix_sec());
         add_missing_keys(state).await?;
+        use_up_lifts(state).await?;
         edits = outdated_records(state);
     }
     // If an operator has acted since the keys were read, they are outdated. The next round reads them again.
@@ -64,8 +68,8 @@ fn outdated_records(state: &State) -> Vec<(String, Drone)> {
 
 async fn read_drones_keys(state: &mut State) -> Result<(), KvError> {
     let own = scan(state, STOP_PREFIX, Stop::of_drone).await?;
-    let is_any_lifted = state.mirror.drones.values().any(|stored| stored.record.marks().is_stop_lifted());
-    let lifts = if is_any_lifted { scan(state, RECALL_PREFIX, Lift::of).await? } else { HashMap::new() };
+    let has_stops = state.stops.fleet.is_some() || !own.is_empty();
+    let lifts = if has_stops { scan(state, RECALL_PREFIX, Lift::of).await? } else { HashMap::new() };
     (state.stops.own, state.stops.lifts) = (own, lifts);
     Ok(())
 }
@@ -117,6 +121,24 @@ async fn add_missing_keys(state: &mut State) -> Result<(), KvError> {
             Ok(_) => {}
             Err(error) => state.note_failure("cannot store the key of the drone's stop", &id, &error),
         }
+    }
+    Ok(())
+}
+
+/// Rewrites the keys of the recalls that have ended, so that a drone cannot put such a recall into its record again.
+async fn use_up_lifts(state: &mut State) -> Result<(), KvError> {
+    let has_ended = |(id, lift): &(&String, &Lift)| {
+        let drone = state.mirror.drones.get(*id).map(|stored| &stored.record);
+        state.now() - lift.requested_at > RECALL_STORED_SEC
+            && drone.is_some_and(|drone| state.stops.of(drone).is_lift_unused(drone))
+    };
+    let ended: Vec<(String, Lift)> =
+        state.stops.lifts.iter().filter(has_ended).map(|(id, lift)| (id.clone(), lift.clone())).collect();
+    let writes = (ended.iter())
+        .map(|(id, lift)| op::cas(keys::recall_key(id), Some(&Version(lift.version.clone())), &lift.used_up()));
+    state.batch(writes.collect::<Result<_, _>>()?).await?;
+    for (id, _) in ended {
+        state.stops.lifts.remove(&id);
     }
     Ok(())
 }

@@ -179,7 +179,7 @@ async fn step(world: &mut World, system: &mut System, mut action: Action) -> Ver
     let (now, order, request) = (world.now(), records.order.clone(), AssignmentRequest::of(&records.order));
     let changed = match action {
         Action::Request(drone) => AssignmentRequest::make(&order, drone, now).ok(),
-        Action::Withdraw => request.clone().and_then(|request| request.withdraw(&order).ok()),
+        Action::Withdraw => request.clone().and_then(|request| request.withdraw(&order, now).ok()),
         Action::PickUp => (order.first_movement(now).and_then(|order| order.at_origin(now))).ok(),
         Action::Cancel => order.cancel(now).ok(),
         Action::ToggleB => {

@@ -170,7 +170,7 @@ impl System {
             self.keys.own = Some(Stop::of_drone(&value, NEW.to_string()));
         }
         if action != Action::StopWithoutMark {
-            self.edit(|stops, fields| stops.stop(fields, &mark));
+            self.edit(|_, fields| fields.stop(&mark));
             self.call_off_flight(world, zones);
         }
         self.reference.is_stopped = true;

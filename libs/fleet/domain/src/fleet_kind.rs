@@ -29,14 +29,6 @@ pub enum FleetKind {
 }
 
 impl FleetKind {
-    /// The kind of data with this value of the key, and these drones, each as its id and its record.
-    #[must_use]
-    pub fn of<'a>(stored: Option<&Value>, drones: impl IntoIterator<Item = (&'a str, &'a Value)>) -> Self {
-        let census: Census =
-            drones.into_iter().map(|(id, record)| Pilot::of(id, record.get("self_reporting"))).collect();
-        Self::stored(stored).with(census, Simulator::MayRun)
-    }
-
     /// The kind by the key's value alone. An unreadable one counts as real, because simulating a real fleet is the greater risk.
     #[must_use]
     pub fn stored(value: Option<&Value>) -> Self {
@@ -171,6 +163,11 @@ mod tests {
     use super::FleetKind::{Demo, Real};
     use super::*;
 
+    fn kind_of<'a>(stored: Option<&Value>, drones: impl IntoIterator<Item = (&'a str, &'a Value)>) -> FleetKind {
+        let census = drones.into_iter().map(|(id, record)| Pilot::of(id, record.get("self_reporting"))).collect();
+        FleetKind::stored(stored).with(census, Simulator::MayRun)
+    }
+
     #[test]
     fn own_drones_make_data_real_unless_simulated_ones_have_records() {
         let (plain, claimed) = (json!({}), json!({"self_reporting": true}));
@@ -185,7 +182,7 @@ mod tests {
             (vec![("drone-1", &plain), ("drone-2", &claimed)], Demo),
         ] {
             for stored in [None, Some(&json!("demo"))] {
-                assert_eq!(FleetKind::of(stored, drones.clone()), kind, "{stored:?} {drones:?}");
+                assert_eq!(kind_of(stored, drones.clone()), kind, "{stored:?} {drones:?}");
             }
         }
     }
@@ -193,8 +190,8 @@ mod tests {
     #[test]
     fn a_real_or_unreadable_key_decides_alone() {
         for stored in [json!("real"), json!("Demo"), json!(null), json!(7), json!({})] {
-            assert_eq!(FleetKind::of(Some(&stored), []), Real, "{stored}");
-            assert_eq!(FleetKind::of(Some(&stored), [("drone-1", &json!({}))]), Real, "{stored}");
+            assert_eq!(kind_of(Some(&stored), []), Real, "{stored}");
+            assert_eq!(kind_of(Some(&stored), [("drone-1", &json!({}))]), Real, "{stored}");
         }
     }
 

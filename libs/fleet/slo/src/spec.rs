@@ -17,7 +17,7 @@ pub(crate) const OBJECTIVES_MAX: usize = 64;
 /// Longest of the two windows, seconds: a week.
 pub(crate) const WINDOW_MAX_SEC: u64 = 7 * 86_400;
 /// The `TIME_SCALE` at which the built-in objectives allow 40 s for an assignment and 180 s for a delivery.
-pub const DEMO_TIME_SCALE: f64 = 28.0;
+pub const REFERENCE_TIME_SCALE: f64 = 28.0;
 /// Longest time limit of an objective, milliseconds.
 const LIMIT_MAX_MS: f64 = 4e8;
 
@@ -125,7 +125,7 @@ pub struct SpecError(String);
 
 impl Default for Spec {
     fn default() -> Self {
-        Self::at_time_scale(DEMO_TIME_SCALE)
+        Self::at_time_scale(REFERENCE_TIME_SCALE)
     }
 }
 
@@ -144,7 +144,7 @@ impl Spec {
             target_percent,
         };
         let orders = |state: &str, until, demo_sec: f64| {
-            let max_sec = (demo_sec * DEMO_TIME_SCALE / time_scale).round().clamp(1.0, LIMIT_MAX_MS / 1_000.0);
+            let max_sec = (demo_sec * REFERENCE_TIME_SCALE / time_scale).round().clamp(1.0, LIMIT_MAX_MS / 1_000.0);
             Objective {
                 of: Of::Orders,
                 until: Some(until),

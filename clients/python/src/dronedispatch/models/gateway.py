@@ -1022,6 +1022,8 @@ class AssignmentRequest(TypedDict):
     """The number of times that operators have made, changed or withdrawn a request for this order."""
     state: AssignmentState
     """The outcome so far."""
+    withdrawn_at: NotRequired[float]
+    """When it was withdrawn, Unix seconds."""
 
 
 class Chaos(TypedDict):

@@ -94,7 +94,7 @@ fn seconds(time: Timestamp) -> f64 {
 impl Times {
     #[expect(clippy::cast_possible_truncation, reason = "a longitude is at most 180")]
     fn at(surface: &Surface) -> Self {
-        let hours = (surface.first_corner().lon.abs() / 15.0).round() as i32;
+        let hours = (surface.corners().next().map_or(180.0, |corner| corner.lon.abs()) / 15.0).round() as i32;
         Self { slack_sec: (hours * HOUR_SEC + CLOCKS_OFF_SEC).min(14 * HOUR_SEC), is_widened: false }
     }
 

@@ -27,7 +27,10 @@ fn new_files_replace_only_the_zones_of_files() {
     let city = with_fire();
     let again = apply(&national(), &city);
     assert_eq!((&again.city, again.warnings.len()), (&city, 0));
-    assert_eq!(items(&again, NoteKind::Kept), ["chargers: 3", "the current city, no_fly[2] \"Fire\": it was added"]);
+    assert_eq!(
+        items(&again, NoteKind::Kept),
+        ["the area", "chargers: 3", "the current city, no_fly[2] \"Fire\": it was added"]
+    );
     assert_eq!(zone_names(&apply(&zone("Mast", 7.42), &city).city), ["Mast", "Fire"]);
     assert_eq!(zone_names(&apply(&json!({"no_fly": []}), &city).city), ["Fire"]);
     let whole: Value = serde_json::from_str(BERN).unwrap();

@@ -154,13 +154,6 @@ impl Marks {
             (_, None) => Permission::TakeOffAndOrders,
         }
     }
-
-    /// With this stop of the drone alone, which overrides its recall even if it repeats an earlier stop.
-    #[must_use]
-    pub fn stopped(self, stop: OutOfService) -> Self {
-        let recall = self.recall.map(|recall| recall.before(&stop));
-        Self { stop: Some(stop), recall, is_resuming: false }
-    }
 }
 
 /// A drone's record: a [`Drone`](crate::drone::Drone), or its fields as they are stored.
@@ -170,6 +163,14 @@ pub trait Marked {
 
     /// Replaces the marks, and nothing else.
     fn set_marks(&mut self, marks: Marks);
+
+    /// Stops the drone alone, even if the stop has no key. That overrides its recall, also if it repeats an earlier stop.
+    fn stop(&mut self, stop: &OutOfService) {
+        let marks = self.marks();
+        let stop = OutOfService { restored: marks.stop.is_some_and(|earlier| earlier.restored), ..stop.clone() };
+        let recall = marks.recall.map(|recall| recall.before(&stop));
+        self.set_marks(Marks { stop: Some(stop), recall, is_resuming: false });
+    }
 }
 
 impl Marked for Map<String, Value> {

@@ -69,7 +69,7 @@ impl Drone {
     #[must_use]
     pub fn taken_out(&self, reason: Option<&Note>, now: f64) -> Self {
         let mut next = self.clone();
-        next.set_marks(self.marks().stopped(OutOfService::renewed(self.out_of_service.as_ref(), reason, false, now)));
+        next.stop(&OutOfService::renewed(self.out_of_service.as_ref(), reason, false, now));
         next
     }
 

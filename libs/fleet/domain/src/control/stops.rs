@@ -7,7 +7,8 @@
 //!
 //! - A stop's key holds, whatever the record says.
 //! - A stop of the drone alone that stands only in the record holds too, and [gets its key](Stops::keyless_stop).
-//! - A recall lifts the versions of the stops that it names. Each stop writes a new version, so no clock orders the two.
+//! - A recall lifts the versions of the stops that it names. Each stop writes a new version, so no clock orders the two. The key is
+//!   [used up](Lift::used_up) when the recall ends.
 //! - A resume has three steps: [`Stops::resume`], the deletion of the key, and [`Stops::apply`]. Without the first, the mark would get its
 //!   key again.
 //!
@@ -78,6 +79,9 @@ pub struct Lift {
     pub fleet_stop: Option<String>,
     /// Unix seconds.
     pub requested_at: f64,
+    /// Once the recall has ended: the version that its request wrote. That end is no operator's decision, so it keeps the revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spent: Option<String>,
     /// The version of this key.
     #[serde(skip)]
     pub version: String,
@@ -88,6 +92,12 @@ impl Lift {
     #[must_use]
     pub fn of(value: &Value, version: String) -> Self {
         Self { version, ..Self::deserialize(value).unwrap_or_default() }
+    }
+
+    /// The key after its recall has ended. It lifts nothing, so the drone cannot use it for another flight.
+    #[must_use]
+    pub fn used_up(&self) -> Self {
+        Self { requested_at: self.requested_at, spent: Some(self.version.clone()), ..Self::default() }
     }
 }
 
@@ -154,12 +164,6 @@ impl Stops<'_> {
         record.set_marks(self.settled(&record.marks()));
     }
 
-    /// Stops the drone alone, also if its key could not be written.
-    pub fn stop(self, record: &mut impl Marked, mark: &OutOfService) {
-        let restored = self.is_restored();
-        record.set_marks(record.marks().stopped(OutOfService { restored, ..mark.clone() }));
-    }
-
     /// Begins to lift the drone's own stop, and clears its faults. Without a key, that is all. The fleet's stop takes its place, and a
     /// recall that was overridden stays so.
     pub fn resume(self, record: &mut Map<String, Value>) {
@@ -193,7 +197,7 @@ impl Stops<'_> {
     #[must_use]
     pub fn lifted(self, now: f64) -> Lift {
         let [stop, fleet_stop] = [self.own, self.fleet].map(|stop| Some(stop?.version.clone()));
-        Lift { stop, fleet_stop, requested_at: now, version: String::new() }
+        Lift { stop, fleet_stop, requested_at: now, ..Lift::default() }
     }
 
     /// Whether the drone's recall names each stop that has a key.
@@ -204,6 +208,12 @@ impl Stops<'_> {
             && names(self.fleet, self.lift.and_then(|lift| lift.fleet_stop.as_ref()))
     }
 
+    /// Whether the keys allow a take-off that the record no longer asks for, or not yet.
+    #[must_use]
+    pub fn is_lift_unused(self, record: &impl Marked) -> bool {
+        (self.own.is_some() || self.fleet.is_some()) && self.are_lifted() && !record.marks().is_stop_lifted()
+    }
+
     /// What an operator sees who resumes or recalls the drone with this record, or cancels its recall. For the whole fleet, there is no
     /// record and no key but the fleet's.
     #[must_use]
@@ -211,7 +221,7 @@ impl Stops<'_> {
         let versions = [
             self.own.map(|own| (&own.version, own.requested_at)),
             self.fleet.map(|fleet| (&fleet.version, fleet.requested_at)),
-            self.lift.map(|lift| (&lift.version, lift.requested_at)),
+            self.lift.map(|lift| (lift.spent.as_ref().unwrap_or(&lift.version), lift.requested_at)),
         ];
         // While the key exists, it holds the drone. The first step of a resume then leaves the revision as it is, so it can be repeated.
         let (stop, condition) = (self.keyless_stop(record), Condition::of(record));

@@ -20,6 +20,10 @@ pub struct AssignmentRequest {
     pub state: AssignmentState,
     /// When the drone was named, Unix seconds. A drone serves its oldest request first.
     pub requested_at: f64,
+    /// When it was withdrawn, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub withdrawn_at: Option<f64>,
     /// The number of times that operators have made, changed or withdrawn a request for this order.
     pub revision: u32,
     /// The drone from which the dispatcher still has to take the order.
@@ -98,7 +102,10 @@ impl AssignmentRequest {
         Revision {
             // The time tells two requests apart that have the same number because of a restore.
             id: request.map_or_default(|request| format!("{} {}", request.revision, request.requested_at)),
-            changed_at: request.map(|request| request.requested_at).into_iter().collect(),
+            changed_at: request
+                .map(|request| request.withdrawn_at.unwrap_or(request.requested_at))
+                .into_iter()
+                .collect(),
         }
     }
 
@@ -130,6 +137,7 @@ impl AssignmentRequest {
             drone_id: drone_id.to_owned(),
             state: AssignmentState::Waiting,
             requested_at: now,
+            withdrawn_at: None,
             revision: earlier.as_ref().map_or(1, |earlier| earlier.revision.saturating_add(1)),
             releasing: order.drone_id.clone().filter(|holder| holder != drone_id),
             replaces: earlier.and_then(|earlier| earlier.state_for_holder()),
@@ -146,7 +154,7 @@ impl AssignmentRequest {
     ///
     /// # Errors
     /// [`TransitionError`] once the order is picked up or has ended.
-    pub fn withdraw(self, order: &Delivery) -> Result<Delivery, TransitionError> {
+    pub fn withdraw(self, order: &Delivery, now: f64) -> Result<Delivery, TransitionError> {
         if self.state == AssignmentState::Withdrawn {
             return Ok(order.clone());
         }
@@ -154,6 +162,7 @@ impl AssignmentRequest {
         order.require_not_picked_up("withdraw the request")?;
         let request = Self {
             state: AssignmentState::Withdrawn,
+            withdrawn_at: Some(now),
             revision: self.revision.saturating_add(1),
             releasing: (order.drone_id.clone()).filter(|_| self.is_in_force() || self.replaces.is_some()),
             replaces: None,
@@ -287,7 +296,7 @@ mod tests {
     }
 
     fn withdrawn(order: &Delivery) -> Result<Delivery, TransitionError> {
-        AssignmentRequest::of(order).unwrap().withdraw(order)
+        AssignmentRequest::of(order).unwrap().withdraw(order, 9.0)
     }
 
     fn loaded(order: &Delivery) -> Delivery {

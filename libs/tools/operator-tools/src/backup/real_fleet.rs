@@ -43,7 +43,7 @@ pub(super) async fn stop(kv: &Kv, saved_at_ms: u64) -> Result<bool, KvError> {
     let now = service::clock::system_clock()() as f64 / 1_000.0;
     let value = Stop::value(&mark(earlier.map(|found| OutOfService::of_fleet(&found.value)), saved_at_ms, now), now);
     with_retries(|| kv.put(FLEET_OUT_OF_SERVICE, &value)).await?;
-    // A drone in the air would otherwise fly its old order until a dispatcher has marked it. A record that has changed meanwhile belongs
+    // A drone in the air would otherwise get its old goal until a dispatcher has marked it. A record that has changed meanwhile belongs
     // to a running system, whose dispatcher does that.
     let stop = Stop::of_fleet(&value, String::new());
     let stops = Stops { fleet: Some(&stop), ..Stops::default() };

@@ -345,8 +345,8 @@ impl Watcher<'_> {
 /// The objectives of `--slo`, or else those that the gateway shows on its dashboard, and whether they are only assumed.
 async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<(Spec, bool)> {
     if let Some(file) = &args.slo {
-        let spec =
-            Spec::load(Some(file), slo::spec::DEMO_TIME_SCALE).with_context(|| format!("--slo {}", file.display()))?;
+        let spec = Spec::load(Some(file), slo::spec::REFERENCE_TIME_SCALE)
+            .with_context(|| format!("--slo {}", file.display()))?;
         return Ok((spec, false));
     }
     let Some(gateway) = gateway else {
