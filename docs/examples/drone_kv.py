@@ -59,7 +59,8 @@ def goal(drone: dict[str, Any], pos: Point, chargers: list[Point]) -> Point | No
     if is_stopped(drone) and any(is_at(pos, charger) for charger in chargers):  # where it is on the ground
         return None
     stop = drone.get("out_of_service")
-    is_restored = is_stopped(drone) and isinstance(stop, dict) and stop.get("restored")  # it may have flown its order already
+    # A record from a backup may name an order that the drone has flown since.
+    is_restored = is_stopped(drone) and isinstance(stop, dict) and stop.get("restored")
     if drone["status"] == "busy" and not is_restored:
         found = get("delivery:" + drone["current_delivery"])
         order = found["value"] if found else {}
