@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bus::{Bus, InProcess, Rabbit};
-use domain::fleet_kind::{DEMO_COMMAND, FleetKind};
+use domain::fleet_kind::{DEMO_COMMAND, FleetKind, Simulator};
 use http_client::{Client, Options, Response};
 use kv_client::{Kv, RESTORE_UNFINISHED};
 use service::Shutdown;
@@ -415,6 +415,11 @@ fn print_addresses(args: &UpArgs, kind: Option<FleetKind>, lb_url: &str, kv_url:
     status::say(&format!("  data       {}   ({what})", args.data_dir.display()));
     if is_real {
         status::say(&format!("  fleet      real: nothing is simulated or made up   (`{DEMO_COMMAND}` changes that)"));
+    } else if args.simulator() == Simulator::Off {
+        status::say(
+            "  fleet      a demo until a drone of your own reports: a start without --drones 0 would simulate its orders",
+        );
+        status::say("             (`dronedispatch fleet real` rules that out now)");
     }
     if args.chaos {
         let who = if args.door.security.is_on() { "operators" } else { "anyone with access to the dashboard" };

@@ -1,10 +1,13 @@
 //! Data that a real drone has used are never simulated, and a stop outlasts a late request and a restore.
 
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 
 use crate::installation::{Installation, TIMEOUT};
-use crate::process::wait_until;
-use crate::system::{FAST_FLIGHTS, Options, System, body, lb_retries, ok, order, send, turn};
+use crate::process::{Process, wait_until};
+use crate::system::{FAST_FLIGHTS, Options, System, body, ok, order, send, turn};
 
 /// The generator would place an order at once, and many more within a second.
 const EAGER: [(&str, &str); 1] = [("LOW_RPS", "20")];
@@ -18,6 +21,7 @@ async fn a_restart_without_flags_simulates_nothing_until_the_data_are_made_a_dem
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
     let up = Installation::start_with_orders(data.path(), &["--drones", "0"], &EAGER);
+    assert!(up.has_announced("fleet      a demo until"));
     let report = json!({"pos": {"lat": 41.85, "lon": 12.54}, "battery": 87});
     up.call("", "POST /drones/my-drone/report", &report).await;
     // It is too heavy for that drone, so only a simulated one could deliver it.
@@ -65,7 +69,7 @@ async fn a_restore_stops_a_real_fleet_and_an_order_that_has_arrived_since_is_not
     goal(&up).await;
     let id = up.call("", "POST /deliveries", &parcel).await["id"].as_str().expect("an id").to_owned();
     wait_until(TIMEOUT, "the drone has the parcel", async || goal(&up).await["action"] == "deliver").await;
-    let file = up.file("all.jsonl");
+    let file = data.path().join("all.jsonl").display().to_string();
     assert!(up.transfer(&["backup", &file], "").await.is_success);
     up.stop();
 
@@ -92,25 +96,40 @@ async fn a_restore_stops_a_real_fleet_and_an_order_that_has_arrived_since_is_not
 async fn a_resume_that_waited_in_a_paused_gateway_lifts_no_later_stop() {
     let _turn = turn().await;
     let system = System::start(Options::default()).await;
-    let (http, paused, other) = (&system.http, &system.gateways[0], &system.gateways[1]);
-    let stop_url = format!("{}/fleet/out-of-service", other.url());
-    let resumes = async || {
-        let metrics = send(http.get(format!("{}/metrics", paused.url()))).await.text().await.expect("text");
-        let is_resume = |line: &&str| line.contains("DELETE") && line.contains("/fleet/out-of-service");
-        metrics.lines().filter(is_resume).map(str::to_owned).collect::<Vec<_>>()
+    // It stands for a paused gateway: it takes a request, and the test has a real one handle that later.
+    let paused = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let (http, gateway) = (&system.http, &system.gateways[0]);
+    let targets = format!("http://{},{}", paused.local_addr().expect("an address"), gateway.url());
+    let lb = Process::server("lb", &[("TARGET_URL", &targets), ("LB_HEALTH_INTERVAL_SEC", "0")]);
+    let [direct, through_lb] = [gateway, &lb].map(|server| format!("{}/fleet/out-of-service", server.url()));
+    let resume_again_and_again = async {
+        loop {
+            assert!(ok(http.put(&direct)).await);
+            send(http.delete(&through_lb)).await;
+        }
     };
-    // lb ejects a gateway that is silent for long, so each attempt pauses it anew.
-    wait_until(TIMEOUT, "lb has repeated a resume at another gateway", async || {
-        let (retries, handled) = (lb_retries(http, &system.lb.url()).await, resumes().await);
-        assert!(ok(http.put(&stop_url)).await);
-        paused.signal("STOP");
-        assert!(ok(http.delete(system.url("/fleet/out-of-service"))).await);
-        let was_repeated = lb_retries(http, &system.lb.url()).await > retries;
-        assert!(ok(http.put(&stop_url)).await);
-        paused.signal("CONT");
-        // The gateway may drop the request instead, because lb has closed its connection.
-        was_repeated && resumes().await != handled
-    })
-    .await;
-    assert!(body(send(http.get(&stop_url)).await).await["out_of_service"].is_object());
+    let held = async {
+        let (mut stream, _) = paused.accept().await.expect("a connection");
+        (read_head(&mut stream).await, stream)
+    };
+    let (late, _connection) = tokio::select! {
+        held = timeout(TIMEOUT, held) => held.expect("lb has sent a resume to the paused gateway"),
+        () = resume_again_and_again => unreachable!(),
+    };
+    // Nothing else may resume the fleet from here on.
+    drop(lb);
+    assert!(ok(http.put(&direct)).await);
+
+    let mut stream = TcpStream::connect(gateway.addr.expect("an address")).await.expect("a connection");
+    stream.write_all(late.as_bytes()).await.expect("the request is sent");
+    let response = timeout(TIMEOUT, read_head(&mut stream)).await.expect("a response");
+    assert!(body(send(http.get(&direct)).await).await["out_of_service"].is_object(), "{late}{response}");
+}
+
+async fn read_head(stream: &mut TcpStream) -> String {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await.expect("a complete head"));
+    }
+    String::from_utf8(head).expect("text")
 }

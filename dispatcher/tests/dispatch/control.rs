@@ -286,6 +286,16 @@ async fn a_stop_in_the_record_alone_gets_its_key_so_that_the_drone_cannot_remove
 }
 
 #[tokio::test]
+async fn a_restored_order_is_not_completed_by_its_drone_s_position_before_the_fleet_is_resumed() {
+    let (mut world, id, number) = flying(Policy::Greedy, 1, true).await;
+    world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({"since": world.now(), "restored": true}));
+    world.edit_drone(number, |drone| drone.pos = NEAR_B);
+    assert!(!world.until(3.0, delivered(&id)).await);
+    resume_fleet(&world).await;
+    assert!(world.until(30.0, delivered(&id)).await);
+}
+
+#[tokio::test]
 async fn a_recall_lifts_a_stop_for_one_flight_only() {
     let mut world = World::new(1, rules());
     let (home, far) = (world.drone(1).pos, world.zones.zones[3].charge);

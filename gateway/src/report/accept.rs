@@ -201,7 +201,9 @@ impl Reports {
             None => None,
         };
         // A stop holds from its response on, even if the record lacks it. After a lost race, a stop may be trying to mark the record.
-        if found.is_none() || is_retry || drone.depends_on_stops(zones) {
+        // A record without recent reports may be from copied files, which no dispatcher has marked yet.
+        let is_recent = fields.get("next_report_at").and_then(Value::as_f64).is_some_and(|at| now <= at);
+        if !is_recent || is_retry || drone.depends_on_stops(zones) {
             let keys = read_stops(&self.kv, id).await?;
             drone = keys.stops().applied_to(&drone).unwrap_or(drone);
         }

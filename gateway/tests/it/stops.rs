@@ -326,8 +326,12 @@ async fn a_report_from_a_resting_drone_reads_no_stop() {
     let world = World::start().await;
     post(&world, "/drones/a/report", at_charger()).await;
     world.kv.set(KEY, &true);
+    edit_record(&world, |record| record["next_report_at"] = json!(4e9));
     post(&world, "/drones/a/report", at_charger()).await;
     assert!(!is_marked(&world));
+    edit_record(&world, |record| record["next_report_at"] = json!(1));
+    post(&world, "/drones/a/report", at_charger()).await;
+    assert!(is_marked(&world), "after a silence, its record may be from a copy");
 }
 
 #[tokio::test]

@@ -18,6 +18,8 @@ pub(crate) async fn run(state: &mut State) -> Result<(), KvError> {
         .mirror
         .flights()
         .filter(|(delivery, drone)| !must_not_start(state, &delivery.record, drone))
+        // After a restore, a drone may stand at the place of an order that has ended otherwise since.
+        .filter(|(_, drone)| !drone.awaits_check())
         .filter_map(|(delivery, drone)| {
             rule::step_of(&delivery.record, drone, state.mirror.has_moved(drone), eps_km, now)
         })

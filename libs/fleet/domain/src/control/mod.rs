@@ -61,7 +61,8 @@ impl Drone {
     }
 
     /// Whether its record is from a backup, and no operator has let it fly since.
-    pub(crate) fn awaits_check(&self) -> bool {
+    #[must_use]
+    pub fn awaits_check(&self) -> bool {
         self.out_of_service.as_ref().is_some_and(|stop| stop.restored) && !self.may_take_off()
     }
 

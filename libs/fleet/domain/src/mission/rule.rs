@@ -160,7 +160,7 @@ impl Situation<'_> {
     fn choose(&self, order: Option<&Delivery>) -> Choice {
         let task = order.map_or(Task::Stay, task_of);
         // Unloading needs no take-off.
-        let unloads = matches!(task, Task::Deliver(_)) && self.is_at(task);
+        let unloads = matches!(task, Task::Deliver(_)) && self.is_at(task) && !self.drone.awaits_check();
         if self.is_on_ground && is_in_closed_airspace(self.drone.pos, self.zones, self.now) {
             return if unloads {
                 Choice::proceed(task)
@@ -170,7 +170,7 @@ impl Situation<'_> {
         }
         let mut choice = match order {
             _ if self.drone.is_grounded(self.zones) => self.stopped(order),
-            Some(order) if self.drone.awaits_check() && !unloads => self.after_restore(order),
+            Some(order) if self.drone.awaits_check() => self.after_restore(order),
             Some(order) => self.with_order(order, unloads),
             None => self.without_order(),
         };

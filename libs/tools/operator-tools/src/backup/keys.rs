@@ -39,7 +39,7 @@ struct Mark {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the KV has the key {0:?}; expected an empty one. Start only the KV, with empty disks: \
-     `dronedispatch --kv-only`, or `docker compose up -d kvfront`"
+     `dronedispatch --kv-only`, or `docker compose up -d kvfront`. Switch off drones that write to the KV first"
 )]
 pub(super) struct NotEmpty(String);
 

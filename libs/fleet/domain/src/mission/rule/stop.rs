@@ -22,8 +22,9 @@ impl Situation<'_> {
     pub(super) fn stopped(&self, order: Option<&Delivery>) -> Choice {
         let charger = self.charger_here();
         let in_place = charger.map_or(Task::Stay, Task::Charge);
+        let is_served_here = |order| self.is_at(task_of(order)) || self.has_done_step(order);
         let choice = match order {
-            Some(order) if self.is_at(task_of(order)) || self.has_done_step(order) => Choice::proceed(task_of(order)),
+            Some(order) if is_served_here(order) && !self.drone.awaits_check() => Choice::proceed(task_of(order)),
             // The dispatcher gives the order to another drone.
             Some(order) if !order.is_on_board() => Choice::proceed(Task::Stay),
             Some(_) if charger.is_some() && self.previous_action_is(Action::ReturnParcel) => {
