@@ -81,6 +81,7 @@ async fn real_messages_meet_the_schemas_of_the_catalogue() {
         "workflow_",
         "alert_drone",
         "alert_mission",
+        "alert_order",
         "alert_parcel",
         "destination_failing",
         "destination_recovered",

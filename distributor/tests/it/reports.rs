@@ -102,6 +102,14 @@ async fn the_objectives_of_real_data_allow_for_real_flights() {
     let asked = subscription("asked", "ON_DEMAND", &["PERFORMANCE_REPORT"], &receiver);
     assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", asked).await.0, 201);
     distributor.kv.set(domain::keys::FLEET_KIND, "real");
+    // A report lists only the objectives that have orders.
+    let placed_sec = Uuid::now_v7().get_timestamp().unwrap().to_unix().0 - 60;
+    let id = Uuid::new_v7(uuid::Timestamp::from_unix(uuid::NoContext, placed_sec, 0)).to_string();
+    let point = json!({ "lat": 41.9, "lon": 12.5 });
+    let mut record = order(&id, &["pending", "delivered"]);
+    (record["origin"], record["destination"], record["weight"]) = (point.clone(), point, json!(1.0));
+    (record["timestamp"], record["delivered_at"]) = (json!(placed_sec), json!(placed_sec + 1));
+    distributor.kv.set(&format!("delivery:{id}"), &record);
     let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });
     assert_eq!(distributor.call(Method::POST, "/reporting/deliver", demand).await.0, 202);
     let report = receiver.wait_for(1).await.remove(0).body;

@@ -77,11 +77,11 @@ async fn recall(
     let (found, mut keys) = records::get(control, id).await?;
     let fields = found.ok_or_else(no_drone)?.value;
     let drone = records::parse(id, &fields)?;
+    let chosen = request.charger.as_ref().map(|choice| choice.find(&zones)).transpose();
+    let chosen = chosen.map_err(|error| ApiError::invalid(format!("charger: {error}")).with_field("charger"))?;
     if !precondition.holds(&keys.stops().revision(&fields))? {
         return Err(overtaken(id));
     }
-    let chosen = request.charger.as_ref().map(|choice| choice.find(&zones)).transpose();
-    let chosen = chosen.map_err(|error| ApiError::invalid(format!("charger: {error}")).with_field("charger"))?;
     check_reporting(&drone)?;
     let (start, returned) = match (parcel_of(control, &drone).await?, request.parcel) {
         (None, _) => (drone, None),
