@@ -1,7 +1,7 @@
 // An order's optional terms (reference, priority and times) in the form and on cards, and the warnings that it got.
 
 import { clock } from "/dashboard/format.js";
-import { addWords, isWord, number, t } from "/dashboard/i18n.js";
+import { addWords, isWord, t } from "/dashboard/i18n.js";
 import { fitsReference } from "/dashboard/order-search.js";
 import { serverTime } from "/dashboard/request.js";
 
@@ -20,14 +20,8 @@ addWords({
   "terms.long": ["Reference: it is too long; at most 1,024 bytes fit.", "Riferimento: troppo lungo; al massimo 1.024 byte."],
   "terms.past": ["Deadline: {time} has passed.", "Scadenza: {time} è nel passato."],
   "terms.early": ["Deadline: {time} is earlier than “Not before”.", "Scadenza: {time} precede “Non prima di”."],
-  "terms.heavy": [
-    "{kg} kg is unusually heavy. The order is accepted; check that the unit is kilograms.",
-    "{kg} kg è un peso insolito. L’ordine è accettato; controlla che l’unità sia il chilogrammo.",
-  ],
 });
 
-/** The warning as gateway/src/orders/weight.rs writes it. */
-const HEAVY = /^weight: (\S+) kg is above [^;]*;[^;]*kilograms$/;
 const WARNINGS_MAX = 100;
 
 /** By order id. Warnings are not stored with an order, so only the page that placed it has them. */
@@ -58,11 +52,8 @@ export function keepWarning(id, text) {
   warnings.set(id, text);
 }
 
-/** The order's warning in the page's language, or in English if it is not known here. */
-export function warningOf(id) {
-  const kg = HEAVY.exec(warnings.get(id) ?? "")?.[1];
-  return kg ? t("terms.heavy", { kg: number(Number(kg)) }) : warnings.get(id);
-}
+/** The order's warning, in the server's words. */
+export const warningOf = (id) => warnings.get(id);
 
 /** Names and values for an order's card. */
 export function termFacts({ priority, not_before, deadline }) {

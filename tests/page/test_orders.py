@@ -6,7 +6,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from layout import check_layouts, each_layout
+from layout import check_layouts
 from people import serious_faults
 from playwright.sync_api import Page, expect
 from small_system import System, request, running
@@ -56,10 +56,12 @@ def test_the_form_takes_the_terms_and_the_card_shows_them(page: Page, system: Sy
 
     form.get_by_label("Deadline").fill(local(tomorrow + 3_600))
     form.get_by_role("button", name="Place order").click()
+    expect(form.get_by_role("alert")).to_contain_text("kilograms, not grams")
+    form.get_by_label("Weight").fill("1.5")
+    form.get_by_role("button", name="Place order").click()
     for text in ("<b>A&1</b>", "Priorityhigh", "Not before", "Deadline", "its scheduled time", "Arrival"):
         expect(card).to_contain_text(text)
-    for _, language in each_layout(page, "order-card"):
-        expect(card.get_by_role("alert")).to_contain_text({"en": "unusually heavy", "it": "peso insolito"}[language])
+    check_layouts(page, "order-card")
     (order,) = system.call("GET", "/deliveries?reference=%3Cb%3EA%261%3C/b%3E")["items"]
     terms = [order[name] for name in ("status", "priority", "not_before", "deadline")]
     assert terms == ["pending", "high", tomorrow, tomorrow + 3_600]

@@ -5,7 +5,7 @@ use super::heights::{self, FOOT_M};
 use super::json::{Node, Object, normalise};
 use super::reader::Reader;
 use super::roles::{self, StatedRole};
-use super::{broken, times};
+use super::times;
 use crate::error::Reason;
 use crate::parsed::{POINT_AMONG_ZONES, Role, Surface};
 use crate::place::Place;
@@ -24,12 +24,13 @@ const KNOWN: [&str; 28] = [
     "valid_from", "valid_until", "valid_to", "@relations", "lowerLimit", "lowerVerticalReference", "uomDimensions",
 ];
 
+/// Reads a feature. If it is ignored although it may be meant as a zone, this returns what would be wrong with that zone.
 pub(super) fn read(
     reader: &mut Reader,
     feature: &Object<'_>,
     properties: &Object<'_>,
     place: &Place,
-) -> Result<(), Reason> {
+) -> Result<Option<Reason>, Reason> {
     let mut shapes = Shapes::of(feature, properties, &mut reader.budget)?;
     // A circle whose radius is overlooked would become a charger.
     let essential = RADII.map(|(key, _)| key);
@@ -40,7 +41,7 @@ pub(super) fn read(
         place,
     )?;
     if let Some(role) = reader.document().declared {
-        return read_as(reader, shapes, properties, roles::declared(role, properties)?, place);
+        return read_as(reader, shapes, properties, roles::declared(role, properties)?, place).map(|()| None);
     }
     let stated = roles::stated(properties)?;
     if let StatedRole::Unknown(kind) = &stated {
@@ -55,6 +56,7 @@ pub(super) fn read(
         points_to_circles(reader, &mut shapes, properties, role)?;
     }
     check_role(&shapes, role)?;
+    let mut stray = None;
     match why_ignored(&shapes, properties, &stated) {
         Some(Ignored::Annotation(what)) => reader.note(NoteKind::FeatureIgnored, place, what),
         _ if role.is_none() && reader.document().is_no_fly && !properties.has("slots") && !shapes.points.is_empty() => {
@@ -62,12 +64,11 @@ pub(super) fn read(
         }
         Some(Ignored::Stray(what)) => {
             reader.note(NoteKind::FeatureIgnored, place, what);
-            let reason = Reason::Value {
+            stray = Some(Reason::Value {
                 field: "geometry".to_owned(),
                 got: what.to_owned(),
                 expected: "a polygon or a circle, as it seems to be a zone",
-            };
-            broken::add_stray(reader, feature, properties, reason.at(place));
+            });
         }
         None => {
             // Among zones, `"type": "depot"` is a depot that must not be overflown.
@@ -76,7 +77,7 @@ pub(super) fn read(
             add_chargers(reader, &shapes, properties, !is_stated && !properties.has("slots"), place)?;
         }
     }
-    add_polygons(reader, shapes, properties, role, place)
+    add_polygons(reader, shapes, properties, role, place).map(|()| stray)
 }
 
 /// Reads a feature of a file whose role is declared. What cannot have that role is reported.

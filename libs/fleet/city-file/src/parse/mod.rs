@@ -147,7 +147,11 @@ fn feature(reader: &mut Reader, object: &Object<'_>, place: Place) -> Result<(),
     } else if geozone::is_ed318(properties) && (reader.may_hold(Role::Zone) || properties.has("identifier")) {
         geozone::read_ed318(reader, object, properties, &place)
     } else {
-        geojson::read(reader, object, properties, &place)
+        geojson::read(reader, object, properties, &place).map(|stray| {
+            if let Some(reason) = stray {
+                broken::add_stray(reader, object, properties, reason.at(&place));
+            }
+        })
     };
     read.or_else(|reason| broken::defer(reader, object, properties, reason.at(&place)))
 }
