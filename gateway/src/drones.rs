@@ -34,8 +34,8 @@ use crate::zones::{Zones, zone_of};
 
 /// Reads of the fleet start at least this far apart.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
-/// Most drones listed.
-const DRONES_MAX: usize = 10_000;
+/// Most drones, or keys of drones, that one scan reads: twice the largest fleet.
+pub(crate) const DRONES_MAX: usize = 10_000;
 
 /// Reads drones. Concurrent requests for the list share one read.
 pub(crate) struct DroneReader {

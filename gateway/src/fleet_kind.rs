@@ -18,6 +18,7 @@ use service::{Heartbeat, Shutdown};
 
 use crate::alerts::Observer;
 use crate::clock::Clock;
+use crate::drones::DRONES_MAX;
 use crate::feed::Feed;
 use crate::kv::error::api_error;
 use crate::kv::known_kind::KnownKind;
@@ -29,9 +30,6 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// A drone that has not reported for this long counts as switched off, seconds.
 const SWITCHED_OFF_SEC: f64 = 1.5 * HEARTBEAT_SEC;
-
-/// Most drones that are read: twice the largest fleet.
-const DRONES_MAX: usize = 10_000;
 
 /// The state of these handlers.
 pub(crate) struct KindSwitch {

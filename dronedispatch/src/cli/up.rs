@@ -107,7 +107,7 @@ impl UpArgs {
         if self.drones == 0 { Simulator::Off } else { Simulator::MayRun }
     }
 
-    /// `--orders`, or its default. Whoever runs no simulator expects real drones.
+    /// `--orders`, or its default. Without a simulator the default is no orders, because real drones would fly them.
     pub(crate) fn orders(&self) -> Orders {
         self.orders.unwrap_or(match self.simulator() {
             Simulator::MayRun => Orders::Bursty,

@@ -24,6 +24,7 @@ use super::drone_stop::call_off_flight;
 use super::precondition::{Precondition, outdated, tagged};
 use super::records::{self, read};
 use super::{Control, Shared, body};
+use crate::drones::DRONES_MAX;
 use crate::kv::read::get_all;
 use crate::kv::stops::Fields;
 
@@ -32,9 +33,6 @@ const OVERRIDE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How many of their records are changed at a time.
 const CONCURRENT_EDITS: usize = 32;
-
-/// Most stops or records that are scanned: twice the largest fleet.
-const SCANNED_MAX: usize = 10_000;
 
 /// What is out of service, beyond the marks in `GET /drones`.
 #[derive(Serialize, JsonSchema)]
@@ -75,9 +73,9 @@ fn revision_of(fleet: Option<&Stop>) -> Revision {
 }
 
 async fn unmarked_stops(control: &Control, warnings: &Warnings) -> Result<Vec<UnmarkedStop>, KvError> {
-    let page = control.kv.scan_all::<Value>(STOP_PREFIX, SCANNED_MAX).await?;
+    let page = control.kv.scan_all::<Value>(STOP_PREFIX, DRONES_MAX).await?;
     if page.next.is_some() {
-        warnings.add(format!("unmarked covers only the first {SCANNED_MAX} stopped drones"));
+        warnings.add(format!("unmarked covers only the first {DRONES_MAX} stopped drones"));
     }
     let stops: Vec<(String, Stop)> =
         (page.into_good()).filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0)).collect();
@@ -142,12 +140,12 @@ async fn resume_fleet(control: &Control, precondition: &Precondition) -> Result<
 /// Copies the fleet's stop into the records of recalled drones, without waiting for the dispatcher. Their recalls are then overridden
 /// for drones that read only their record, and even if the stop ends before the dispatcher has seen it.
 async fn override_recalls(control: &Control) -> Result<(), ApiError> {
-    let drones = read(|| control.kv.scan_all::<Drone>(keys::DRONE_PREFIX, SCANNED_MAX)).await?;
+    let drones = read(|| control.kv.scan_all::<Drone>(keys::DRONE_PREFIX, DRONES_MAX)).await?;
     let drones = drones.into_good().map(|found| found.value);
     let mut ids: BTreeSet<String> =
         drones.filter(|drone| drone.permission() == Permission::TakeOff).map(|drone| drone.id).collect();
     // A recall that has lifted the former stop may not have reached its record yet.
-    let lifts = read(|| control.kv.scan_all::<Lift>(RECALL_PREFIX, SCANNED_MAX)).await?;
+    let lifts = read(|| control.kv.scan_all::<Lift>(RECALL_PREFIX, DRONES_MAX)).await?;
     let lifts = lifts.into_good().filter(|found| found.value.fleet_stop.is_some());
     ids.extend(lifts.filter_map(|found| Some(found.key.strip_prefix(RECALL_PREFIX)?.to_owned())));
     let mark = |id: String| async move {

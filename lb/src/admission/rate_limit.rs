@@ -21,6 +21,8 @@ use parking_lot::{Mutex, MutexGuard};
 use service::bucket::{Bucket, Limit};
 use service::net::client_network;
 
+use crate::http1::path::first_segments;
+
 use crate::limits::CLIENTS_MAX;
 
 /// The requests that share an allowance. A flood of orders must neither prevent a stop nor silence the drones.
@@ -34,8 +36,7 @@ pub(crate) enum Kind {
 impl Kind {
     /// Like a gateway, this ignores surplus slashes.
     pub(crate) fn of(method: &[u8], path: &[u8]) -> Self {
-        let mut segments = path.split(|byte| *byte == b'/').filter(|segment| !segment.is_empty());
-        match (method, [(); 4].map(|()| segments.next())) {
+        match (method, first_segments(path)) {
             (
                 b"PUT",
                 [Some(b"fleet"), Some(b"out-of-service"), None, _]

@@ -9,13 +9,13 @@ use std::time::Duration;
 use httparse::{EMPTY_HEADER, Response};
 use service::http::ask_first::WAITED_HEADER;
 
+use crate::http1::path::first_segments;
 use crate::limits::HEADERS_MAX;
 
-/// Whether a request lets a drone fly, or names an order's drone. Like a gateway, this ignores surplus slashes.
+/// Whether a request lets a drone fly, or names an order's drone.
 pub(crate) fn applies(method: &[u8], path: &[u8]) -> bool {
-    let mut segments = path.split(|byte| *byte == b'/').filter(|segment| !segment.is_empty());
     matches!(
-        (method, [(); 4].map(|()| segments.next())),
+        (method, first_segments(path)),
         (
             b"DELETE",
             [Some(b"fleet"), Some(b"out-of-service"), None, _] | [Some(b"drones"), _, Some(b"out-of-service"), None]

@@ -272,8 +272,8 @@ impl Connection {
             )?;
         }
         rest.check(shared.limits.body_bytes).map_err(ProxyError::RequestBody)?;
-        let reserved = if kind == Kind::Stop { STOPS_RESERVED } else { 0 };
-        let slot = Permit::take(&shared.forwarding, shared.limits.requests.saturating_add(reserved));
+        let extra_slots = if kind == Kind::Stop { STOPS_RESERVED } else { 0 };
+        let slot = Permit::take(&shared.forwarding, shared.limits.requests.saturating_add(extra_slots));
         let _slot = slot.ok_or(ProxyError::Busy(shared.limits.requests))?;
         let _buffers = shared.reserve_request(self.head.len(), request.framing)?;
         let service = shared.routes.of(&self.entry.path);

@@ -1,7 +1,8 @@
 //! Whether the data belong to a demo or to a real fleet. Nothing simulated or made up may act on real data.
 //!
 //! The data are real once [`FLEET_KIND`](crate::keys::FLEET_KIND) says so, and while they have a drone of the user's own but no simulated
-//! one. Whoever finds the latter stores it in the key, so that it outlasts the drones. Only [`DEMO_COMMAND`] takes it back.
+//! one. A service that finds such drones sets the key, so the data stay real after the drones are deleted. Only [`DEMO_COMMAND`] makes
+//! them a demo's again.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
